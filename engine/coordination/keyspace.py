@@ -89,9 +89,9 @@ class KeySpace:
         """How much time all ticks have let pass."""
         return self._leases.clock_ms
 
-    def has_leases(self) -> bool:
-        """Whether any lease lives."""
-        return self._leases.any()
+    def tick_due_ms(self) -> int | None:
+        """How much time may pass before the leases need a tick; None: there are none."""
+        return self._leases.tick_due_ms()
 
     def next_end_ms(self) -> int | None:
         """When by the clock the first lease ends that has an end yet; None: there is none."""

@@ -20,6 +20,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+_TICKS = 5
+"""So many come within the time of a lease: it runs from the next one on."""
+
 
 @dataclass(slots=True)
 class _Held:
@@ -62,9 +65,11 @@ class Leases:
         """Whether the lease lives."""
         return lease in self._held
 
-    def any(self) -> bool:
-        """Whether any lease lives."""
-        return bool(self._held)
+    def tick_due_ms(self) -> int | None:
+        """How much time may pass before the next tick, so that no lease lives much too long; None: none lives."""
+        parts = [held.ttl_ms // _TICKS for held in self._held.values()]
+        end_ms = self.next_end_ms()
+        return min(parts if end_ms is None else [*parts, end_ms - self.clock_ms], default=None)
 
     def move(self, key: bytes, old: int, new: int) -> None:
         """A key that ended with lease `old` ends with `new`; 0 is none."""

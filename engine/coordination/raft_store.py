@@ -46,8 +46,8 @@ from .watchable_keyspace import WatchableKeySpace
 
 NO_LEADER_S = 2.0
 """Elections take less by far, if enough nodes are there."""
-TICK_S = 0.2
-"""How often time is told to the leases, while there are any."""
+TICK_S, TICK_MAX_S = 0.2, 1.0
+"""Time is told to the leases when they need it, within these bounds: every node writes each tick to its disk."""
 _ATTEMPT_S = 0.5
 """After how long without an answer a request is sent again."""
 _PAUSE_S = 0.02
@@ -154,8 +154,11 @@ class RaftStore(CommandStore):
             status = self._node.status()
             if status.leader is not None:
                 self._leader_known_s = time.monotonic()
-            if status.leader != status.id or not self._key_space.has_leases():
+            due_ms = self._key_space.tick_due_ms() if status.leads else None
+            if due_ms is None:
                 from_s = None
+                continue
+            if from_s is not None and time.monotonic() - from_s < min(due_ms / 1000, TICK_MAX_S):
                 continue
             elapsed_ms = 0
             if from_s is None:

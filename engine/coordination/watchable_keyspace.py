@@ -56,10 +56,10 @@ class WatchableKeySpace:
         with self.lock:
             return self._space.clock_ms
 
-    def has_leases(self) -> bool:
-        """Whether any lease lives."""
+    def tick_due_ms(self) -> int | None:
+        """How much time may pass before the leases need a tick; None: there are none."""
         with self.lock:
-            return self._space.has_leases()
+            return self._space.tick_due_ms()
 
     def next_end_ms(self) -> int | None:
         """When by that clock the first lease ends; None: there is none."""

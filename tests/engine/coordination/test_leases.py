@@ -39,6 +39,18 @@ def test_leases_end_in_the_order_of_their_ends() -> None:
     assert leases.tick(1, 1, 100) == [short, equal, long]
 
 
+def test_a_tick_is_due_after_a_fifth_of_the_shortest_lease_or_when_one_ends() -> None:
+    leases = Leases()
+    assert leases.tick_due_ms() is None
+    leases.grant(5000)
+    assert leases.tick_due_ms() == 1000
+    leases.grant(1000)
+    assert leases.tick_due_ms() == 200
+    leases.tick(1, 0, 0)
+    leases.tick(1, 1, 950)
+    assert leases.tick_due_ms() == 50
+
+
 def test_the_first_tick_of_a_keeper_only_takes_over() -> None:
     leases = Leases()
     leases.tick(1, 0, 500)
