@@ -16,7 +16,7 @@ from .links.links import Links
 from .reports import Reports
 
 _SILENT_S = 1.0
-"""Nodes speak ten times a second: one that says nothing for so long has failed, or cannot be reached."""
+"""Nodes speak several times a second: one that says nothing for so long has failed, or cannot be reached."""
 _GONE_S = 2.0
 """Statements wait for a node that is silent for less: it may be busy."""
 

@@ -26,7 +26,7 @@ _GUESTS = 1 << 30
 _ASK_S, _RUN_S = 0.5, 1.0
 _LAST = 2
 _SILENT_S = 0.7
-"""Nodes speak ten times a second."""
+"""Nodes are pinged three times a second."""
 _KNOWN_S = 0.2
 """For so long a primary is taken for granted."""
 

@@ -48,14 +48,16 @@ T = TypeVar("T")
 MessageHandler = Callable[[int, bytes], object]
 """Gets the sender's number and the payload, in the event loop: it must be quick, and may call `send`."""
 
-PING_S = 0.1
 SILENCE_S = 3.0
 WAITING_BYTES_MAX = 128 << 20
 CONNECT_S = 5.0
 """Whoever has not answered a dialer for so long is gone, however long an answer may take."""
 _HANDSHAKE_TIMEOUT_S = 5.0
+_TICK, _QUIET = 1 / 20, 1 / 12
+"""As parts of `silence_s`: how often it is looked who says nothing, and after how long that one is pinged. Members
+report more often than that (`reports.py`)."""
 _ASLEEP = 1 / 3
-"""Who has not pinged for this part of the time was not running itself, and cannot say that others are silent."""
+"""Who has not looked for this part of the time was not running itself, and cannot say that others are silent."""
 
 log = logging.getLogger("duckraft.node")
 
@@ -203,7 +205,7 @@ class Links:
             node.link.send(channel, payload, in_order=in_order)
 
     def last_heard_s(self, number: int) -> float | None:
-        """When anything came from a node, by `time.monotonic`; None if nothing ever did. All are pinged."""
+        """When anything came from a node, by `time.monotonic`; None if nothing ever did. Quiet ones are pinged."""
         node = self._neighbours.get(number)
         return None if node is None else node.contact.heard_at
 
@@ -380,17 +382,19 @@ class Links:
                 log.exception("a message of node %d on channel %d could not be handled", number, channel)
 
     def _tick(self) -> None:
-        """Ping all, and give up those that are silent."""
-        self._loop.call_later(PING_S, self._tick)
+        """Ping those that are quiet, and give up those that stay so."""
+        self._loop.call_later(_TICK * self._silence_s, self._tick)
         now = time.monotonic()
         if now - self._ticked_at > _ASLEEP * self._silence_s:
             self._awake_at = now  # What has come meanwhile is still to be read.
         self._ticked_at = now
         for node in self._neighbours.values():
+            heard_at = node.contact.heard_at
+            if heard_at is None or now - heard_at < _QUIET * self._silence_s:
+                continue
             if node.link is not None:
                 node.link.ping()
-            heard_at = node.contact.heard_at
-            if heard_at is not None and now - max(heard_at, self._awake_at) > self._silence_s:
+            if now - max(heard_at, self._awake_at) > self._silence_s:
                 node.cut(f"nothing came for {self._silence_s:g} s")
 
 

@@ -22,6 +22,7 @@ from duckraft.engine.errors import (
 )
 from duckraft.proxy.node.links.connecting import Connected, Connector
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity, NodeTls
+from duckraft.proxy.node.links.link import Link
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.links.services import Peer
 from duckraft.proxy.server import Address
@@ -187,6 +188,19 @@ def test_pings_tell_that_a_node_is_there(credentials: Credentials) -> None:
         first = nodes[0].last_heard_s(2)
         assert first is not None
         until(lambda: (nodes[0].last_heard_s(2) or 0) > first, "another sign of life")
+
+
+def test_a_node_that_speaks_is_not_pinged(monkeypatch: pytest.MonkeyPatch) -> None:
+    pinged: list[int] = []
+    monkeypatch.setattr(Link, "ping", lambda link: pinged.append(link.number))
+
+    def speak() -> bool:
+        nodes[1].send(1, 1, b"")
+        return pinged.count(1) > 2
+
+    with linked(silence_s=6.0) as nodes:
+        until(speak, "pings to the node that says nothing")
+    assert pinged.count(2) < pinged.count(1)
 
 
 def test_whoever_waits_for_a_node_that_falls_silent_is_told(credentials: Credentials) -> None:
