@@ -169,6 +169,8 @@ class Driver:
         """What the disk had no room for."""
         self._writes_since_s: float | None = None
         """Since when the thread waits for the disk, if it does."""
+        self._has_written = threading.Event()
+        """Set for the pulse, which rests while there is nothing for the disk."""
         self._closed = threading.Event()
         self._status = self._present_status()
         self._id = id_
@@ -205,6 +207,7 @@ class Driver:
         self._closing = True
         self.wake()
         self._closed.set()
+        self._has_written.set()
         for thread in self._threads:
             thread.join()
         self._storage.close()
@@ -310,10 +313,15 @@ class Driver:
 
     def _beat(self) -> None:
         """Let time pass for a leader whose disk takes long: its followers would campaign."""
-        while not self._closed.wait(self._tick_s):
+        while self._has_written.wait():
+            self._has_written.clear()
+            if self._closed.wait(self._tick_s):
+                return
             since_s = self._writes_since_s
-            if since_s is not None and self._tick_s < time.monotonic() - since_s < _DISK_PATIENCE_S:
-                self._take_light(Raft.tick_light)
+            if since_s is not None:
+                self._has_written.set()
+                if self._tick_s < time.monotonic() - since_s < _DISK_PATIENCE_S:
+                    self._take_light(Raft.tick_light)
 
     def _take_light(self, call: Callable[[Raft], bool | None]) -> bool:
         """Call the core, and send what need not wait for the disk. Returns False if the core says so."""
@@ -378,14 +386,19 @@ class Driver:
     def _do_what_is_ready(self) -> None:
         ready = self._unsaved or self._next_ready()
         if ready is not None:
-            is_saved = self._save(ready.hard_state, ready.snapshot, ready.entries, sync=ready.sync)
+            writes = bool(ready.hard_state or ready.snapshot or ready.entries)
+            is_saved = not writes or self._save(
+                ready.hard_state, ready.snapshot, ready.entries, sync=ready.sync
+            )
             self._unsaved = None if is_saved else ready
             if is_saved:
                 self._send(ready.replies)
                 self._application.deliver(ready)
                 with self._core:
                     self._raft.advance()
-                self.wake()  # There may be more, but what others have said meanwhile comes first, and so does time.
+                if writes or ready.committed:
+                    # More may follow from that, but what others have said meanwhile comes first, and so does time.
+                    self.wake()
         if self._unsaved is None:
             self._compact()
         before = self._status
@@ -420,6 +433,7 @@ class Driver:
     ) -> bool:
         """Keep all this; whether the disk had room for it."""
         self._writes_since_s = time.monotonic()
+        self._has_written.set()
         try:
             self._storage.save(hard_state, snapshot, entries, sync=sync)
         except OperationalError as error:

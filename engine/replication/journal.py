@@ -133,6 +133,10 @@ class Journal:
         """Notified when `position`, the status or what is durable has changed."""
         self._work = threading.Condition(self._guard)
         """Notified when there may be something to replay."""
+        self._is_stirred = False
+        """Whether `take` is to return although there is nothing."""
+        self._led_by: tuple[int, int | None] = (0, None)
+        """The term and the leader of the last status."""
         self._tickets: dict[int, _Ticket] = {}
         self._applying: dict[int, int] = {}
         """Committed records that are being applied, by sessions or the replay, and where each begins (see Change)."""
@@ -358,14 +362,27 @@ class Journal:
     # For the replay
 
     def take(self, most: int, timeout_s: float) -> list[Change]:
-        """The next records to replay, up to `most`; none if there are none in time. `applied` ends each of them."""
+        """The next records to replay, up to `most`. `applied` ends each of them.
+
+        Without any it returns when the time is up, another node leads, a term has begun, or somebody says `stir`.
+        """
         with self._guard:
-            self._work.wait_for(self._may_replay, timeout_s)
+            self._work.wait_for(lambda: self._is_stirred or self._may_replay(), timeout_s)
+            self._is_stirred = False
             taken: list[Change] = []
             while len(taken) < most and self._may_replay():
                 taken.append(self._todo.popleft())
             self._applying.update((change.index, change.begins_at) for change in taken)
             return taken
+
+    def stir(self) -> None:
+        """Have `take` return: whoever replays has something else to look at."""
+        with self._guard:
+            self._stir()
+
+    def _stir(self) -> None:
+        self._is_stirred = True
+        self._work.notify_all()
 
     def _may_replay(self) -> bool:
         # What a session applies comes first: it was there when what follows it was made.
@@ -551,6 +568,7 @@ class Journal:
         self._parts.clear()
         self._marks = {mark for mark in self._marks if mark < self._delivered}
         self._given_up_to = 0
+        self._stir()
         for ticket in self._tickets.values():
             if ticket.term < term and not ticket.told.is_set():
                 self._has_diverged = self._has_diverged or ticket.is_early
@@ -578,6 +596,9 @@ class Journal:
         with self._guard:
             if self._tickets and now_s - self.led_s > _ELECTIONS * self.driver.silence_s:
                 self._give_up(min(self._tickets))  # Most nodes are gone, and nobody knows for how long.
+            if self._led_by != (status.term, status.leader):
+                self._led_by = status.term, status.leader
+                self._stir()
             self._progress.notify_all()
         self._on_status(status)
 
@@ -588,7 +609,7 @@ class Journal:
             for ticket in self._tickets.values():
                 ticket.told.set()
             self._progress.notify_all()
-            self._work.notify_all()
+            self._stir()
         self.barriers.ended()
 
 

@@ -44,7 +44,8 @@ AWAITED_BYTES = _AWAITED_PART * COMPACT_BYTES
 """How much the log may have for a node that is about to join: one that never does must not fill this one's memory."""
 BEHIND_ENTRIES = 200
 """So many small commits are replayed in a fraction of a second."""
-_WAIT_S = 0.05
+_WAIT_S, _REST_S = 0.05, 0.25
+"""Between two looks at the replica's role: while it has yet to take it, and when it has. The journal tells of a change."""
 _COMPACT_S = 1.0
 
 
@@ -133,6 +134,7 @@ class Replica:
     def close(self) -> None:
         """Take part no longer. The database, which is to be closed next, can be read until then."""
         self._closing.set()
+        self.journal.stir()
         for thread in self._threads:
             thread.join()
         self.checksums.close()
@@ -142,6 +144,7 @@ class Replica:
     def give_up(self, why: str) -> None:
         """Have the files of this node replaced by another one's."""
         self._given_up = why
+        self.journal.stir()
 
     # All below is done by the thread.
 
@@ -150,7 +153,8 @@ class Replica:
             while not self._closing.is_set():
                 if self._given_up is not None:
                     raise BaseBackupNeededError(self._given_up)
-                self._replay.run(_WAIT_S)
+                is_settled = self.ready.is_set() and not self._is_wrong(self.journal.driver.status())
+                self._replay.run(_REST_S if is_settled else _WAIT_S)
                 status = self.journal.driver.status()
                 if status.failure is not None:
                     raise self.journal.failure()

@@ -33,7 +33,7 @@ ABSENT_S = 5.0
 _SERVICE, REMOVAL = "address", "removal"
 _REMOVED = "42710"
 _MEET_S = 1.0
-_LOOK_S = 0.1
+_LOOK_S = 0.25
 _PAUSE_S, _PAUSE_MAX_S = 0.2, 2.0
 
 log = logging.getLogger("duckraft.node")

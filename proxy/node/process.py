@@ -36,6 +36,8 @@ from .sessions import NodeSessions
 
 _HAND_OVER_S = 2.0
 _ROOM_S = 10.0
+_GROUP_ALERTS_S = 10.0
+"""How often the process of a group looks at the rules of alerts. Those that are urgent, its home cluster looks at."""
 _DISK_FULL = "53100"
 SWITCH_S = 0.0005
 """After how long a busy thread of Python lets another one run. A commit goes through many short steps on several nodes:
@@ -96,6 +98,8 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             running.callback(groups.close)
             member.data.replica.gateway.groups = groups
             running.callback(Settling(member.data.database).close)
+        if options.member.cluster is not None:
+            member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
 
         def begin(server: Server) -> None:
             ending.begin(server)

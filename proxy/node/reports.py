@@ -11,7 +11,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, field, fields
+from dataclasses import dataclass, field, fields
 
 from .high_water import Mark, Marks, marks_of
 from .links.links import Links
@@ -59,6 +59,9 @@ class Report:
     has_leader: bool = True
 
 
+_FIELDS = tuple(one.name for one in fields(Report))
+
+
 @dataclass(frozen=True, slots=True)
 class Heard:
     """A report, when it came (`time.monotonic`), and by how much the clock there was ahead of the one here."""
@@ -91,7 +94,7 @@ class Reports:
         """Tell these nodes how this one is; returns what was told."""
         own = self._own()
         self._note(self._links.me.number, own)
-        message = json.dumps({**asdict(own), _CLOCK: time.time()}).encode()
+        message = json.dumps({name: getattr(own, name) for name in _FIELDS} | {_CLOCK: time.time()}).encode()
         for number in others:
             self._links.send(number, CHANNEL, message)
         for number in self._heard.keys() - others - {self._links.me.number}:
@@ -119,7 +122,7 @@ class Reports:
         try:
             told = json.loads(message)
             ahead_s = told[_CLOCK] - time.time()
-            known = {one.name: told[one.name] for one in fields(Report) if one.name in told}
+            known = {name: told[name] for name in _FIELDS if name in told}
             marks = marks_of(told.get("marks", {}))
             report = Report(**{**known, "ailments": tuple(told["ailments"]), "marks": marks})
         except (ValueError, TypeError, KeyError, AttributeError) as error:

@@ -22,7 +22,7 @@ from ..repeating import Repeating
 from .group_node import GroupNode
 
 _FOLDER = "groups"
-_LOOK_S = 0.1
+_LOOK_S = 0.2
 
 log = logging.getLogger("duckraft.groups")
 

@@ -13,7 +13,7 @@ import pytest
 from duckraft.engine.errors import Error
 from duckraft.engine.raft.membership import Change, ChangeKind
 from duckraft.engine.raft.state import Reason, Refused
-from duckraft.engine.replication import journal, records
+from duckraft.engine.replication import journal, records, replica
 from duckraft.engine.replication.journal import NotPrimaryError
 from duckraft.engine.replication.records import Kind, Record
 
@@ -160,6 +160,18 @@ def test_a_commit_whose_outcome_nobody_will_tell_is_given_up_when_no_leader_is_f
     stepping_down.join()
     assert not error.value.outcome_known
     members.cut.clear()
+
+
+def test_a_replica_that_rests_takes_the_office_and_stops_without_delay(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(replica, "_REST_S", 3600.0)
+    with Members(tmp_path, shards=1) as members:
+        first = members.primary()
+        members.cut.add(first.number)
+        assert members.primary() is not first
+        members.cut.clear()
+        wait_for(lambda: not first.replica.is_primary)
 
 
 def test_commits_that_are_acknowledged_early_are_forgotten_when_they_are_committed(tmp_path: Path) -> None:
