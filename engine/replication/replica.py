@@ -45,7 +45,7 @@ AWAITED_BYTES = _AWAITED_PART * COMPACT_BYTES
 BEHIND_ENTRIES = 200
 """So many small commits are replayed in a fraction of a second."""
 _WAIT_S, _REST_S = 0.05, 0.25
-"""Between two looks at the replica's role: while it has yet to take it, and when it has. The journal tells of a change."""
+"""Between two looks at its role, while the replica has yet to take it and when it has. The journal tells of changes."""
 _COMPACT_S = 1.0
 
 
