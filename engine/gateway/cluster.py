@@ -194,6 +194,10 @@ class Cluster(Protocol):
         """Whether changes can be made here now. No promise: a commit finds out."""
         ...
 
+    def is_primary_still(self, timeout_s: float) -> bool:
+        """Whether no other node had become the primary when this was asked. False if nobody can tell in time."""
+        ...
+
     @property
     def has_quorum(self) -> bool:
         """Whether most nodes are there, as far as was heard: if not, waiting for a primary is of no use."""

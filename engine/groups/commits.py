@@ -3,6 +3,8 @@
 There the transaction writes a row with the name by which all others are prepared, and commits as usual. So the decision
 is as durable as what it is about, and a coordinator has nothing to remember. What stays prepared, since who coordinated
 it is gone, is settled by what the deciding group says.
+Locks on what was read are in no log, and go with the primary that keeps them. So groups that were only read vote first:
+if all say yes, the transaction had all its locks at once, when its commit began.
 Promises: all groups commit, or none does. Who asks for a transaction that is not decided yet can have it refused.
 """
 
@@ -12,7 +14,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from ..errors import Error, SerializationError
-from .steps import Commit, End, Note, Prepare, Refuse, RollBack, Steps
+from .steps import Commit, End, Note, Prepare, Refuse, RollBack, Steps, Vote
 
 PREFIX = "duckraft."
 """With which the names begin by which such transactions are prepared."""
@@ -23,11 +25,26 @@ def decider_of(name: str) -> str:
     return name.split(".", 2)[2]
 
 
-def commit(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
-    """Commit what is open in two groups or more. transaction: its id, which no other has.
+def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ()) -> Steps[Sequence[str]]:
+    """Commit what is open in groups. transaction: its id, which no other has. voters: those that it has only read.
 
     Gives the groups that cannot show it yet, since they cannot be reached. Raises errors.Error.
     """
+    try:
+        for group in voters:
+            yield Vote(group)
+    except Error as error:
+        for group in (*voters, *changed):
+            yield RollBack(group)
+        raise _not_committed(error) from None
+    if len(changed) > 1:
+        return (yield from _in_two_phases(transaction, changed))
+    for group in changed:
+        yield Commit(group)
+    return ()
+
+
+def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
     decider, *others = sorted(groups)
     name = f"{PREFIX}{transaction}.{decider}"
     try:
@@ -49,10 +66,7 @@ def commit(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
             raise error from None  # Nobody knows. What is prepared is settled later.
         if not is_decided:
             yield from _undo(name, decider, others)
-            raise SerializationError(
-                f"nothing was committed: {error.message}",
-                hint="Run the transaction again from its beginning.",
-            ) from None
+            raise _not_committed(error) from None
         left = yield from _finish(name, others)
         if error.outcome_known:  # The deciding group cannot show it.
             raise
@@ -64,6 +78,12 @@ def settle(group: str, name: str) -> Steps[None]:
     """End what stayed prepared in a group by this name. Raises errors.Error if the deciding group cannot be asked."""
     is_decided = yield Refuse(decider_of(name), name)
     yield End(group, name, is_decided)
+
+
+def _not_committed(error: Error) -> SerializationError:
+    return SerializationError(
+        f"nothing was committed: {error.message}", hint="Run the transaction again from its beginning."
+    )
 
 
 def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:

@@ -41,6 +41,13 @@ class Commit:
 
 
 @dataclass(frozen=True, slots=True)
+class Vote:
+    """End the open transaction, which has only read. Fails unless it has had its locks until now, and nobody else."""
+
+    group: str
+
+
+@dataclass(frozen=True, slots=True)
 class RollBack:
     """Roll the open transaction back, if one is. Never fails: one that cannot be reached does it by itself."""
 
@@ -89,5 +96,5 @@ class LetGo:
     group: str
 
 
-Ask = Note | Prepare | Commit | RollBack | End | IsDecided | Refuse | Hold | LetGo
+Ask = Note | Prepare | Commit | Vote | RollBack | End | IsDecided | Refuse | Hold | LetGo
 Steps = Generator[Ask, Any, Answered]

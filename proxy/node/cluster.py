@@ -101,6 +101,18 @@ class NodeCluster:
         """Whether changes can be made here now."""
         return self._replica.is_primary
 
+    def is_primary_still(self, timeout_s: float) -> bool:
+        """Whether no other node had become the primary when this was asked. False if nobody can tell in time."""
+        journal = self._replica.journal
+        if not journal.leads_for_sure():
+            try:
+                journal.barriers.index(timeout_s)
+            except OperationalError:
+                return False
+        # Another leader may have answered, before the replica has heard of that.
+        status = journal.driver.status()
+        return self.is_primary and status.leads and journal.is_open(status.term)
+
     @property
     def has_quorum(self) -> bool:
         """Whether most nodes are there, and can take changes. One that joins does not count until it votes."""

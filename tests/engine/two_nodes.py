@@ -126,6 +126,8 @@ class Node:
     released: threading.Event = field(default_factory=threading.Event)
     is_behind: bool = False
     """Whether it lacks rows that were committed, though it has all definitions."""
+    is_deposed: bool = False
+    """Whether it takes itself for the primary, and most nodes do not."""
     is_copied: bool = True
     """Whether the database gets the contents of the primary; without, it keeps its own."""
     store: LocalStore = field(default_factory=LocalStore)
@@ -138,6 +140,9 @@ class Node:
     @property
     def is_primary(self) -> bool:
         return self.primary is self.database
+
+    def is_primary_still(self, timeout_s: float) -> bool:
+        return self.is_primary and not self.is_deposed
 
     def open_session(self, client: Client, timeout_s: float) -> AtPrimary:
         if self.primary is None:

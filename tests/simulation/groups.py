@@ -1,11 +1,13 @@
 """Commits and reads over groups of nodes: the engine's own rules (`engine/groups`), against groups that are models.
 
 A group does what it is asked in one step, may make the asker wait, and its primary may be lost: then open transactions
-and holds are gone, and what is committed or prepared is not. Answers get lost; coordinators go away at any point.
+and holds are gone, and what is committed or prepared is not. One that is cut off goes on for those who are with it.
+Answers get lost; coordinators go away at any point.
 
 What must hold (anything else raises Violation):
 - a reader sees each transaction in all groups that it reads or in none;
 - he sees all that was acknowledged before he began, and of what he sees, all that was acknowledged before that began;
+- transactions that lock what they read could have run one after the other, also those that change nothing;
 - no transaction overwrites what it has not seen, and in the end each is in all of its groups or in none.
 
 Leaves to others: what a group does inside (`two_phase.py`, `raft.py`, `memtable.py`).
@@ -19,6 +21,8 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
+from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise
 from typing import Any
 
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
@@ -35,6 +39,7 @@ from duckraft.engine.groups.steps import (
     Refuse,
     RollBack,
     Steps,
+    Vote,
 )
 
 from .events import Events, Violation
@@ -49,7 +54,8 @@ ENDS_S, SETTLED_S = 10.0, 30.0
 
 HOLD_S = 0.5
 LOCK_TIMEOUT_S = 2.0
-RETRY_S = 0.001
+RETRY_S = 0.02
+STALL_S = 0.8
 KEPT_S = 6.0
 """For so long a decision is kept at least."""
 
@@ -73,6 +79,10 @@ class Bug(Enum):
     """A refused transaction is rolled back, and nothing keeps its coordinator from deciding."""
     FORGOTTEN_EARLY = auto()
     """A decision is forgotten as soon as it is old, even if somebody is still prepared by it."""
+    READERS_NOT_ASKED = auto()
+    """A transaction commits whatever has become of it in groups that it has only read."""
+    DEPOSED_VOTES = auto()
+    """A primary that has not heard of the next one says that the locks are there."""
 
 
 class GoneError(Exception):
@@ -81,12 +91,13 @@ class GoneError(Exception):
 
 @dataclass(slots=True, eq=False)
 class Change:
-    """A transaction that adds itself to groups. began, acknowledged: when."""
+    """A transaction that adds itself to groups. began, acknowledged: when. read: group, row and version of each."""
 
     id: str
     groups: Sequence[str]
     began_s: float
     acknowledged_s: float = math.inf
+    read: list[tuple[str, int, int]] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +106,14 @@ class Write:
 
     group: str
     change: Change
+    key: int
+
+
+@dataclass(frozen=True, slots=True)
+class Share:
+    """Lock a row for reading, once nobody changes it. Gives its version."""
+
+    group: str
     key: int
 
 
@@ -118,32 +137,33 @@ class Open:
 
 @dataclass(slots=True)
 class Group:
-    """shown: what is committed, in order. versions: of the rows. holds: until when, by asker; those that a commit has
-    overtaken are gone."""
+    """shown: what is committed, in order. versions: of each row, who has made them. holds: until when, by asker;
+    those that a commit has overtaken are gone. deposed: askers whose transaction an earlier primary has still."""
 
     shown: list[Change] = field(default_factory=list)
-    versions: list[int] = field(default_factory=lambda: [0] * KEYS)
+    versions: list[list[Change]] = field(default_factory=lambda: [[] for _ in range(KEYS)])
     open: dict[int, Open] = field(default_factory=dict)
     prepared: dict[str, Open] = field(default_factory=dict)
     prepared_s: dict[str, float] = field(default_factory=dict)
     lost_locks: set[str] = field(default_factory=set)
     decisions: dict[str, tuple[bool, float]] = field(default_factory=dict)
     holds: dict[int, float] = field(default_factory=dict)
+    deposed: set[int] = field(default_factory=set)
 
-    def is_locked(self, key: int, asker: int) -> bool:
-        """Whether another transaction has a row."""
-        return any(one.key == key for who, one in self.open.items() if who != asker) or any(
-            one.key == key for name, one in self.prepared.items() if name not in self.lost_locks
-        )
+    def is_locked(self, key: int, asker: int, *, shares: bool = False) -> bool:
+        """Whether another transaction has a row. shares: those that only read it are not in the way."""
+        others = [one for who, one in self.open.items() if who != asker]
+        others += [one for name, one in self.prepared.items() if name not in self.lost_locks]
+        return any(one.key == key and not (shares and one.change is None) for one in others)
 
     def apply(self, one: Open, now_s: float) -> None:
         """A transaction commits."""
         if one.note:
             self.decisions[one.note] = (True, now_s)
         if one.change is not None:
-            if self.versions[one.key] != one.seen:
+            if len(self.versions[one.key]) != one.seen:
                 raise Violation("a transaction overwrites what it has not seen")
-            self.versions[one.key] += 1
+            self.versions[one.key].append(one.change)
             self.shown.append(one.change)
 
 
@@ -159,6 +179,8 @@ class Simulation:
         self._changes: list[Change] = []
         self._askers = 0
         self._delay_s = self._events.rng.choice((0.001, 0.01, 0.1))
+        self._stalls = self._events.rng.choice((0.0, 0.01, 0.03))
+        """Which share of the messages is very late, while others overtake it."""
 
     def run(self) -> None:
         """Live through it all. Raises Violation."""
@@ -170,6 +192,7 @@ class Simulation:
         if any(group.prepared for group in self._groups.values()):
             raise Violation("a transaction stays prepared for ever")
         self._check(ENDS_S, {name: group.shown for name, group in self._groups.items()})
+        self._check_order()
 
     # Askers
 
@@ -180,23 +203,29 @@ class Simulation:
             return
         groups = rng.sample(GROUPS, rng.randint(1, len(GROUPS)))
         if rng.random() < 0.6:
-            change = Change(str(len(self._changes)), groups, now_s)
+            changed = groups[: rng.randint(0, len(groups))] if rng.random() < 0.5 else groups
+            change = Change(str(len(self._changes)), changed, now_s)
             self._changes.append(change)
-            self._start(self._change(change), self._live)
+            self._start(self._change(change, groups), self._live)
         else:
             self._start(self._read(groups), self._live)
 
-    def _change(self, change: Change) -> Steps[None]:
-        for group in sorted(change.groups):
-            yield Write(group, change, self._events.rng.randrange(KEYS))
-        if len(change.groups) == 1:
-            yield Commit(change.groups[0])
-        elif self._bug is Bug.DECIDED_FIRST:
+    def _change(self, change: Change, groups: Sequence[str]) -> Steps[None]:
+        """groups: those that it changes, and those that it only reads."""
+        for group in sorted(groups):
+            key = self._events.rng.randrange(KEYS)
+            if group in change.groups:
+                yield Write(group, change, key)
+            else:
+                change.read.append((group, key, (yield Share(group, key))))
+        voters = [group for group, _, _ in change.read]
+        if self._bug is Bug.READERS_NOT_ASKED:
+            while voters:
+                yield RollBack(voters.pop())
+        if self._bug is Bug.DECIDED_FIRST and len(change.groups) > 1 and not voters:
             yield from _decided_first(commit(change.id, change.groups))
-        else:
-            left = yield from commit(change.id, change.groups)
-            if left:
-                self.counts["committed, not seen everywhere"] += 1
+        elif (yield from commit(change.id, change.groups, voters)):
+            self.counts["committed, not seen everywhere"] += 1
         change.acknowledged_s = self._events.now_s
         self._note(f"change of {change.began_s:.3f} in {change.groups} is acknowledged")
         self.counts["committed"] += 1
@@ -231,12 +260,13 @@ class Simulation:
         if self._events.now_s > ENDS_S:
             return
         group = self._groups[self._events.rng.choice(GROUPS)]
+        group.deposed.update(group.open if self._events.rng.random() < 0.5 else ())
         group.open.clear()
         group.holds.clear()
         if self._bug is Bug.LOCKS_FORGOTTEN:
             group.lost_locks.update(group.prepared)
         self.counts["failover"] += 1
-        self._events.after(self._events.rng.expovariate(1.0), self._lose_primary)
+        self._events.after(self._events.rng.expovariate(2.0), self._lose_primary)
 
     # Asking
 
@@ -288,7 +318,8 @@ class Simulation:
         self._events.after(self._travel_s(), ask)
 
     def _travel_s(self) -> float:
-        return self._events.rng.expovariate(1 / self._delay_s)
+        rng = self._events.rng
+        return rng.uniform(0, STALL_S) if rng.random() < self._stalls else rng.expovariate(1 / self._delay_s)
 
     def _forget(self, asker: int, group: str | None = None) -> None:
         """The sessions of an asker have ended."""
@@ -305,7 +336,16 @@ class Simulation:
             case Write(_, change, key):
                 if group.is_locked(key, asker):
                     return _WAIT
-                group.open[asker] = Open(change, key, group.versions[key])
+                group.open[asker] = Open(change, key, len(group.versions[key]))
+            case Share(_, key):
+                if group.is_locked(key, asker, shares=True):
+                    return _WAIT
+                group.open[asker] = Open(key=key)
+                return len(group.versions[key])
+            case Vote():
+                if asker not in group.deposed or self._bug is not Bug.DEPOSED_VOTES:
+                    self._find(group, asker)
+                    del group.open[asker]
             case Note(_, name):
                 if self._find(group, asker).note != name:
                     if self._is_noted(group, name, asker):
@@ -382,6 +422,28 @@ class Simulation:
                 is_due = change in shown or change.acknowledged_s <= latest_s
                 if group in change.groups and is_due and there[change] != 1:
                     raise Violation(f"the change of {change.began_s:.3f} is {there[change]} times in {group}")
+
+    def _check_order(self) -> None:
+        """Each comes behind those whose versions it has read or replaced, and before those that replace these."""
+        order: TopologicalSorter[Change] = TopologicalSorter()
+        for group in self._groups.values():
+            for versions in group.versions:
+                for earlier, later in pairwise(versions):
+                    order.add(later, earlier)
+        shown = {change for group in self._groups.values() for change in group.shown}
+        for change in self._changes:
+            for place, key, version in (
+                change.read if change in shown or change.acknowledged_s < math.inf else ()
+            ):
+                versions = self._groups[place].versions[key]
+                order.add(change, *versions[:version][-1:])
+                for later in versions[version:][:1]:
+                    order.add(later, change)
+        try:
+            order.prepare()
+        except CycleError as error:
+            circle = ", ".join(f"{change.began_s:.3f}" for change in error.args[1])
+            raise Violation(f"each of the transactions of {circle} must come before the next") from None
 
     def _note(self, what: str) -> None:
         if self._trace is not None:

@@ -173,6 +173,8 @@ def _run_on_primary(
         context.at_primary.check()
     if _READS_NOTHING.match(statement.written) is None:
         context.reads.wait(cluster)
+    elif statement.kind is StatementKind.TRANSACTION:
+        _check_read_locks(context, cluster, statement)
     try:
         return run_here(context, statement, parameters)
     except OperationalError as error:
@@ -181,6 +183,25 @@ def _run_on_primary(
         # Another has become the primary meanwhile: there the statement begins anew.
         interruption.renew()
         raise refusal("this node is the primary no more", detail=error.message) from None
+
+
+def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) -> None:
+    """Refuse the COMMIT of what is SERIALIZABLE and has only read, if another primary may have changed that.
+
+    The log tells it to those that have written. Groups of nodes rely on it for their votes.
+    """
+    own = context.connections.transactions
+    transaction = own.explicit
+    if (
+        transaction is not None
+        and transaction.isolation is Isolation.SERIALIZABLE
+        and not transaction.has_written
+        and own.shared.binds(transaction)
+        and isinstance(parse_transaction(statement.text), Commit)
+        and not cluster.is_primary_still(TURN_S)
+    ):
+        own.roll_back()
+        raise transaction_lost()
 
 
 def _run_on_replica(

@@ -27,6 +27,7 @@ from ...groups.steps import (
     Refuse,
     RollBack,
     Steps,
+    Vote,
 )
 from ...storage import interruption
 from ...types import quote_string
@@ -63,7 +64,7 @@ def _ask(sessions: GroupSessions, wanted: Ask) -> object:
             sessions.execute(group, _decision(name, is_committed=True)).close()
         case Prepare(group, name):
             sessions.end(group, f"PREPARE TRANSACTION {quote_string(name)}")
-        case Commit(group):
+        case Commit(group) | Vote(group):
             sessions.end(group, "COMMIT")
         case RollBack(group):
             sessions.roll_back([group])

@@ -6,17 +6,18 @@ Leaves to others: the rules (`groups/commits.py`), what they ask (`asking.py`).
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from ...errors import Error, Notice
+from ...errors import Notice
 from ...groups.commits import PREFIX, commit, settle
+from ...sql.isolation import Isolation
 from ...types import quote_string
 from .asking import carry_out
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from ...transactions.transaction import Transaction
     from ..context import Context
     from .sessions import GroupSessions
 
@@ -24,17 +25,12 @@ _KEPT_S = 60
 """For so long a decision can be asked for. Who reads as of one moment (`groups/cuts.py`) is done much sooner."""
 
 
-def commit_groups(context: Context, sessions: GroupSessions, transaction: str) -> None:
-    """Commit what is open in the groups. transaction: its id. Raises errors.Error; it is over in any case."""
-    changed = sorted(sessions.changed)
-    for group in sessions.begun - sessions.changed:
-        with suppress(Error):  # It has only read there.
-            sessions.end(group, "COMMIT")
-    if len(changed) < 2:
-        for group in changed:
-            sessions.end(group, "COMMIT")
-        return
-    if left := carry_out(sessions, commit(transaction, changed)):
+def commit_groups(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+    """Commit what is open in the groups. Raises errors.Error; it is over in any case."""
+    if transaction.isolation is not Isolation.SERIALIZABLE:
+        sessions.roll_back(sessions.begun - sessions.changed)  # Nothing depends on what it has there.
+    steps = commit(transaction.id, sorted(sessions.changed), sorted(sessions.begun - sessions.changed))
+    if left := carry_out(sessions, steps):
         context.notices.append(
             Notice(
                 f"the transaction is committed, and cannot be seen yet in {', '.join(left)}",

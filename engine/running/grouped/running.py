@@ -168,7 +168,7 @@ def _change(
             raise not_together()
         result = _changed(context, sessions, statement, parameters, found)
         if transaction.implicit:
-            committing.commit_groups(context, sessions, transaction.id)
+            committing.commit_groups(context, sessions, transaction)
         return result
 
 
@@ -213,7 +213,7 @@ def _transact(
                     context.connections.transactions.roll_back()
                 raise not_together()
             try:
-                committing.commit_groups(context, sessions, transaction.id)
+                committing.commit_groups(context, sessions, transaction)
             except BaseException:
                 sessions.roll_back()  # Else the next statement would go on where this one was stopped.
                 with suppress(Error):

@@ -7,11 +7,18 @@ from collections.abc import Iterator
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error, NotShownError, OperationalError, QueryCanceledError
+from duckraft.engine.errors import (
+    Error,
+    NotShownError,
+    OperationalError,
+    QueryCanceledError,
+    SerializationError,
+)
 from duckraft.engine.running.grouped.committing import settle_group
 from duckraft.engine.running.grouped.sessions import GroupSessions, sessions_of
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.two_nodes import Node
 
 GROUPS = ("east", "north", "west")
 
@@ -137,4 +144,29 @@ def test_a_group_in_which_it_has_failed_undoes_all(home: Database, group: str) -
         sessions_of(session.context).execute(group, "SELECT nosuch")
     with pytest.raises(OperationalError):
         session.execute("COMMIT")
+    assert count(session) == 0
+
+
+@pytest.mark.parametrize("writes", [True, False])
+@pytest.mark.parametrize("is_noticed", [True, False])
+def test_serializable_fails_if_a_group_that_it_has_only_read_has_another_primary(
+    home: Database, writes: bool, is_noticed: bool
+) -> None:
+    session, west = home.session(), home.gateway.groups.databases["west"]
+    session.execute("CREATE TABLE seen (id BIGINT) ON GROUPS (west)")
+    node = west.gateway.cluster = Node(west, west)
+    session.execute("SET consistency = 'weak'")
+    session.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    session.execute("SELECT count(*) FROM seen").fetchall()
+    if writes:
+        session.execute("INSERT INTO t VALUES (1)")
+        assert "west" not in sessions_of(session.context).changed
+    if is_noticed:
+        sessions_of(session.context).open("west").close()
+    else:
+        node.is_deposed = True
+    with pytest.raises(SerializationError, match="nothing was committed"):
+        session.execute("COMMIT")
+    west.gateway.cluster = None
+    assert not session.in_transaction
     assert count(session) == 0
