@@ -1,32 +1,33 @@
 """`db.replication`: how far the replicas are, when commits are acknowledged, whether all hold the same; groups.
 
-Promises: a check compares what the nodes held at one position of the log, while changes go on.
-Leaves to others: replicating (`replication`), which node is the primary (`failover.py`).
+Leaves to others: replicating (`replication`), comparing replicas (`replica_checks.py`), which node is the primary
+(`failover.py`).
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ..coordination.cluster_settings import SETTINGS
-from ..coordination.groups import GroupRecords, no_such_group
+from ..coordination.groups import GroupRecords, no_such_group, node_of_member
 from ..errors import OperationalError, ProgrammingError
+from ..gateway.asking_groups import answer_of
 from ..gateway.groups import tables_in
 from ..storage import interruption
-from ..types import Parameters
+from ..types import Parameters, quote_identifier
 from .clustered import cluster_of
+from .replica_checks import Difference, ReplicaCheck, check_database, check_groups
 from .sharding import Name, quoted_name
 
 if TYPE_CHECKING:
-    from ..gateway.checksums import TablePart
-    from ..gateway.cluster import ReplicaChecksums, ReplicaState
+    from ..gateway.cluster import ReplicaState
     from ..gateway.gateway import Gateway
     from ..gateway.groups import Groups, GroupState
     from ..results.result import Result
-    from ..storage.checksum import Checksum
+
+__all__ = ["Difference", "ReplicaCheck", "Replication"]
 
 TIMEOUT_S = 3600.0
 """How long checking and copying a database may take unless the caller says otherwise."""
@@ -34,40 +35,6 @@ GROUP_TIMEOUT_S = 60.0
 """How long the nodes of a new group may take to start."""
 _GROUP_NAME_MAX = 63
 _LOOK_S = 0.05
-
-
-@dataclass(frozen=True, slots=True)
-class Difference:
-    """What a shard of a replica has of a table, and what the primary has; None for a table that is not there."""
-
-    part: TablePart
-    found: Checksum | None
-    expected: Checksum | None
-
-    def __str__(self) -> str:
-        schema, table, shard = self.part
-        return f"{schema}.{table} on shard {shard}: {_told(self.found)}, where the primary has {_told(self.expected)}"
-
-
-@dataclass(frozen=True, slots=True)
-class ReplicaCheck:
-    """A replica compared with the primary. position: of the log, at which both were looked at.
-
-    tables, rows: what the replica had. differences: by table and shard; None if the node was not there to be asked.
-    """
-
-    node: str
-    position: int
-    tables: int
-    rows: int
-    differences: list[Difference] | None
-
-    @property
-    def result(self) -> str:
-        """`same`, `different` or `absent`."""
-        if self.differences is None:
-            return "absent"
-        return "different" if self.differences else "same"
 
 
 class Replication:
@@ -99,31 +66,43 @@ class Replication:
         self._execute(f"ALTER TABLE {quoted_name(table)} SET REPLICATION {written}", None)
 
     def check(self, *, timeout_s: float = TIMEOUT_S) -> list[ReplicaCheck]:
-        """Compare each replica with the primary's, by the node's name. Every row is read, on every node.
+        """Compare each replica with its primary's: by the node's name, then those of each group. Every row is read.
 
         Raises OperationalError (57P03) if the primary is not there to be compared with.
         """
-        cluster = cluster_of(self._gateway)
-        found = {one.node: one for one in cluster.checksums(timeout_s)}
-        nodes = cluster.nodes()
-        primary = next((found[node.name] for node in nodes if node.is_primary and node.name in found), None)
-        if primary is None:
-            raise OperationalError(
-                "there is no primary to compare the replicas with",
-                sqlstate="57P03",
-                hint="Try again when there is one; SHOW NODES tells.",
-                retryable=True,
-            )
-        return [
-            _compared(node.name, found.get(node.name), primary) for node in nodes if node.name != primary.node
-        ]
+        checks, groups = check_database(cluster_of(self._gateway), timeout_s), self._gateway.groups
+        return checks if groups is None else checks + check_groups(groups, timeout_s)
 
-    def repair(self, node: str, *, timeout_s: float = TIMEOUT_S) -> None:
+    def repair(self, node: str, *, group: str | None = None, timeout_s: float = TIMEOUT_S) -> None:
         """Have a node throw its replica away and take a copy of the primary's; return when it follows again.
 
-        Raises ProgrammingError (42704) for no such node, OperationalError (55000) for the primary.
+        group: its replica of this one. Raises ProgrammingError (42704) for no such node or group, OperationalError
+        (55000) for the primary.
         """
-        cluster_of(self._gateway).repair(node, timeout_s)
+        if group is None:
+            cluster_of(self._gateway).repair(node, timeout_s)
+            return
+        groups = self._groups()
+        state = next((one for one in groups.states() if one.name.lower() == group.lower()), None)
+        if state is None:
+            raise no_such_group(group)
+        if node == state.primary:
+            raise OperationalError(
+                f'node "{node}" is the primary of the group "{state.name}", whose replica the others follow',
+                sqlstate="55000",
+                hint=f"DRAIN NODE {node} first, and RESUME it afterwards.",
+            )
+        members = answer_of(
+            groups, state.name, "SELECT node FROM duckraft.nodes WHERE status <> 'down'", timeout_s
+        )
+        member = next((name for (name,) in members if node_of_member(name) == node), None)
+        if member is None:
+            raise ProgrammingError(
+                f'there is no node "{node}" in the group "{state.name}"',
+                sqlstate="42704",
+                hint="SHOW GROUPS tells who is there.",
+            )
+        answer_of(groups, state.name, f"REPAIR REPLICA {quote_identifier(member)}", timeout_s)
 
     def groups(self) -> list[GroupState]:
         """The groups of nodes that keep shards, by name, and who is there."""
@@ -222,21 +201,3 @@ def _check_nodes(named: Sequence[str], present: Mapping[str, bool]) -> None:
                 sqlstate="55000",
                 hint="Start it first, or name another one.",
             )
-
-
-def _compared(node: str, replica: ReplicaChecksums | None, primary: ReplicaChecksums) -> ReplicaCheck:
-    if replica is None:
-        return ReplicaCheck(node, primary.position, 0, 0, None)
-    found, expected = replica.checksums, primary.checksums
-    differences = [
-        Difference(part, found.get(part), expected.get(part))
-        for part in sorted({*found, *expected})
-        if found.get(part) != expected.get(part)
-    ]
-    tables = {(part.schema, part.table) for part in found}
-    rows = sum(one.rows for one in found.values())
-    return ReplicaCheck(node, replica.position, len(tables), rows, differences)
-
-
-def _told(checksum: Checksum | None) -> str:
-    return "no table" if checksum is None else str(checksum)

@@ -175,6 +175,16 @@ def evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
     return [tuple(ring[at : at + replicas]) for at in range(0, len(nodes), gcd(len(nodes), replicas))]
 
 
+def member_name(node: str, number: int) -> str:
+    """What a node is called in the clusters of its groups: another one that gets its name later is not the same."""
+    return f"{node}.{number}"
+
+
+def node_of_member(name: str) -> str:
+    """The node that is called so in a group's cluster."""
+    return name.rpartition(".")[0]
+
+
 def no_such_group(name: str) -> ProgrammingError:
     """The error for a name that no group has."""
     return ProgrammingError(f'there is no group "{name}"', sqlstate="42704", hint="SHOW GROUPS lists them.")

@@ -1,6 +1,7 @@
 """One question to several groups of nodes at the same time.
 
 Promises: the answers are there after `timeout_s`, but for those of groups that have given none, which hold nobody up.
+A statement that waits for them can be cancelled.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from ..errors import Error
+from ..errors import Error, OperationalError
+from ..storage import interruption
 from ..threads import start_thread
 from ..types import Row
 from .sessions import Client
@@ -22,13 +24,19 @@ if TYPE_CHECKING:
 
 TIMEOUT_S = 1.0
 """For what only tells of groups. System tables are not to be had meanwhile."""
+_STEP_S = 0.05
 
 
 class _Question:
-    """One to a group, asked in a thread of its own. rows: the answer; None if there is none."""
+    """One to a group, asked in a thread of its own. answer: its rows, or why there are none."""
 
     def __init__(self, groups: Groups, group: str, sql: str, timeout_s: float) -> None:
-        self.rows: Sequence[Row] | None = None
+        self.answer: Sequence[Row] | Error = OperationalError(
+            f'the group "{group}" has not answered in {timeout_s:g} s',
+            sqlstate="57P03",
+            hint="SHOW GROUPS tells who is there.",
+            retryable=True,
+        )
         self._groups = groups
         self._group = group
         self._sql = sql
@@ -39,8 +47,13 @@ class _Question:
         self._thread = start_thread(self._run, name=f"asking {group}", daemon=True)
 
     def wait(self, until_s: float) -> None:
-        """For the answer, until this moment of the monotonic clock. It is given up then."""
-        self._thread.join(max(0.0, until_s - time.monotonic()))
+        """For the answer, until this moment of the monotonic clock. Raises QueryCanceledError."""
+        while self._thread.is_alive() and (left_s := until_s - time.monotonic()) > 0:
+            interruption.check()
+            self._thread.join(min(left_s, _STEP_S))
+
+    def give_up(self) -> None:
+        """Nobody waits for the answer any more."""
         with self._lock:
             self._is_late = True
             session = self._session
@@ -56,21 +69,40 @@ class _Question:
                     self._session = session
                     is_late = self._is_late
                 if not is_late:
-                    self.rows = session.execute(self._sql).fetchall()
+                    self.answer = session.execute(self._sql).fetchall()
             finally:
                 session.close()
-        except Error:
-            return
+        except Error as error:
+            if not self._is_late:  # Else it tells no more than that the session was closed.
+                self.answer = error
+
+
+def answers_of(
+    groups: Groups, names: Iterable[str], sql: str, timeout_s: float
+) -> Mapping[str, Sequence[Row] | Error]:
+    """The rows of a statement in each of these groups, or why there are none. Raises QueryCanceledError."""
+    until_s = time.monotonic() + timeout_s
+    questions = {name: _Question(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
+    try:
+        for question in questions.values():
+            question.wait(until_s)
+    finally:
+        for question in questions.values():
+            question.give_up()
+    return {name: question.answer for name, question in questions.items()}
+
+
+def answer_of(groups: Groups, name: str, sql: str, timeout_s: float) -> Sequence[Row]:
+    """The rows of a statement in one group. Raises errors.Error."""
+    answer = answers_of(groups, [name], sql, timeout_s)[name]
+    if isinstance(answer, Error):
+        raise answer
+    return answer
 
 
 def ask_groups(
     groups: Groups | None, names: Iterable[str], sql: str, timeout_s: float = TIMEOUT_S
 ) -> Mapping[str, Sequence[Row]]:
     """The rows of a query in each of these groups that answers in time, by its name."""
-    if groups is None:
-        return {}
-    until_s = time.monotonic() + timeout_s
-    questions = {name: _Question(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
-    for question in questions.values():
-        question.wait(until_s)
-    return {name: question.rows for name, question in questions.items() if question.rows is not None}
+    answers = {} if groups is None else answers_of(groups, names, sql, timeout_s)
+    return {name: answer for name, answer in answers.items() if not isinstance(answer, Error)}

@@ -22,6 +22,7 @@ _CHECKS = (
     Column("tables", "BIGINT"),
     Column("rows", "BIGINT"),
     Column("differences", "VARCHAR[]"),
+    Column("group_name", "VARCHAR"),
 )
 
 
@@ -79,6 +80,7 @@ def _check(call: Call) -> Result:
             one.tables,
             one.rows,
             None if one.differences is None else [str(difference) for difference in one.differences],
+            one.group,
         )
         for one in Replication(call.gateway, call.execute).check()
     ]
@@ -86,7 +88,8 @@ def _check(call: Call) -> Result:
 
 
 def _repair(call: Call) -> Result:
-    Replication(call.gateway, call.execute).repair(_node(call))
+    group = _group(call) if "group" in call.arguments.names else None
+    Replication(call.gateway, call.execute).repair(_node(call), group=group)
     return Result((), "REPAIR")
 
 
@@ -219,7 +222,7 @@ COMMANDS = (
     ),
     Command(
         "CHECK REPLICAS",
-        "Compare every table on every replica with the primary's, by checksums as of one"
+        "Compare every table on every replica, also of groups, with its primary's, by checksums as of one"
         " moment. Changes go on; every node reads all its rows.",
         "CHECK REPLICAS",
         _GROUP,
@@ -229,7 +232,7 @@ COMMANDS = (
         columns=_CHECKS,
     ),
     Command(
-        "REPAIR REPLICA node",
+        "REPAIR REPLICA node [IN GROUP group]",
         "Replace a node's replica by a copy of the primary's. It returns when the node follows again.",
         "REPAIR REPLICA n3",
         _GROUP,

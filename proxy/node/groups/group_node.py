@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.coordination.groups import Group, GroupRecords
+from duckraft.engine.coordination.groups import Group, GroupRecords, member_name, node_of_member
 from duckraft.engine.errors import Error
 
 from ...address import Address
@@ -25,6 +25,8 @@ from ..options import NodeOptions
 from ..ports import free_ports, is_free
 from ..secret import SECRET_NAME
 from .child import Child
+
+__all__ = ["GroupNode", "node_of_member"]
 
 _PAUSE_S, _PAUSE_MAX_S = 0.5, 30.0
 _STEADY_S = 60.0
@@ -132,16 +134,6 @@ class GroupNode:
             ),
             ClientOptions(limits=clients.limits, allow_files=clients.allow_files),
         )
-
-
-def member_name(node: str, number: int) -> str:
-    """What a node is called in the clusters of its groups: another one that gets its name later is not the same."""
-    return f"{node}.{number}"
-
-
-def node_of_member(name: str) -> str:
-    """The node that is called so in a group's cluster."""
-    return name.rpartition(".")[0]
 
 
 def _others(group: Group, node: str) -> Sequence[str]:

@@ -16,13 +16,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from duckraft.engine.coordination.cluster_settings import ALL_NODES, replicas_of
-from duckraft.engine.coordination.groups import GroupRecords
+from duckraft.engine.coordination.groups import GroupRecords, member_name, node_of_member
 from duckraft.engine.coordination.membership import Member, MemberState
 from duckraft.engine.errors import Error
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..repeating import Repeating
-from .group_node import member_name, node_of_member
 from .guest import Guest
 
 _LOOK_S = 1.0

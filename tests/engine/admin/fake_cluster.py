@@ -5,7 +5,9 @@ from __future__ import annotations
 import threading
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import NoReturn
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, NoReturn
 
 from duckraft.engine.coordination.cluster_settings import checked, setting_named, with_defaults
 from duckraft.engine.coordination.groups import GroupRecords
@@ -152,13 +154,16 @@ class FakeCluster:
 class FakeGroups:
     """The groups of such a cluster, which are complete as soon as they are noted.
 
-    released: who has left one. lost: those that have no primary.
+    released: who has left one. lost: those that have no primary. answers: of each, by the beginning of a statement.
+    asked: the statements that they got.
     """
 
     def __init__(self, cluster: FakeCluster) -> None:
         self._records = GroupRecords(cluster.store)
         self.released: list[tuple[str, tuple[str, ...]]] = []
         self.lost: set[str] = set()
+        self.answers: dict[str, dict[str, Sequence[Row] | Error]] = {}
+        self.asked: list[tuple[str, str]] = []
 
     def names(self) -> Sequence[str]:
         return [group.name for group in self._records.read().groups]
@@ -171,5 +176,15 @@ class FakeGroups:
     def release(self, group: str, nodes: Collection[str]) -> None:
         self.released.append((group, tuple(nodes)))
 
-    def open_session(self, group: str, client: Client, timeout_s: float) -> NoReturn:
-        raise AssertionError("no statement is sent there")
+    def open_session(self, group: str, client: Client, timeout_s: float) -> Any:
+        if group in self.lost:
+            raise OperationalError(f'the group "{group}" has no primary at the moment', sqlstate="57P03")
+        return SimpleNamespace(execute=partial(self._execute, group), close=lambda: None)
+
+    def _execute(self, group: str, sql: str) -> Any:
+        self.asked.append((group, sql))
+        known = self.answers.get(group, {})
+        answer = next((answer for beginning, answer in known.items() if sql.startswith(beginning)), [])
+        if isinstance(answer, Error):
+            raise answer
+        return SimpleNamespace(fetchall=lambda: answer)

@@ -130,13 +130,14 @@ def test_replicas_are_compared_with_the_primary(session: Session, cluster: FakeC
                 "main.t on shard 0: no table, where the primary has 10 rows, 0000000000000007",
                 "main.t on shard 1: 9 rows, 00000000000000ff, where the primary has 10 rows, 0000000000000008",
             ],
+            None,
         ),
-        ("n3", "absent", 42, 0, 0, None),
+        ("n3", "absent", 42, 0, 0, None, None),
     ]
     session.execute("REPAIR REPLICA n2")
     assert cluster.told == [("repair", "n2")]
     cluster.sums[1] = ReplicaChecksums("n2", 43, whole)
-    assert session.execute("CHECK REPLICAS").fetchall()[0] == ("n2", "same", 43, 1, 20, [])
+    assert session.execute("CHECK REPLICAS").fetchall()[0] == ("n2", "same", 43, 1, 20, [], None)
 
 
 def test_a_setting_or_variable_may_be_called_like_a_command(database: Database, session: Session) -> None:

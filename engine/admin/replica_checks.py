@@ -1,0 +1,144 @@
+"""Whether replicas hold what their primary does: those of this database, and those of its groups of nodes.
+
+Promises: a check compares what the nodes held at one position of a log, while changes go on. Each group has a log and
+a primary of its own, and checks itself, all at the same time. One without a primary keeps no other from it.
+Leaves to others: the checksums (`gateway/checksums.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from ..coordination.groups import node_of_member
+from ..errors import Error, InternalError, OperationalError
+from ..gateway.asking_groups import answers_of
+from ..gateway.checksums import TablePart
+from ..storage.checksum import Checksum
+from ..types import Row, quote_identifier
+
+if TYPE_CHECKING:
+    from ..gateway.cluster import Cluster, ReplicaChecksums
+    from ..gateway.groups import Groups, GroupState
+
+_NO_PRIMARY = "57P03"
+_NO_TABLE = "no table"
+_CHECKSUM = rf"(?:{_NO_TABLE}|(\d+) rows, ([0-9a-f]+))"
+_DIFFERENCE = re.compile(
+    rf"""(?:"((?:[^"]|"")*)"|([^."]*))\.(.*) on shard (-?\d+): {_CHECKSUM}, where the primary has {_CHECKSUM}""",
+    re.DOTALL,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """What a shard of a replica has of a table, and what the primary has; None for a table that is not there."""
+
+    part: TablePart
+    found: Checksum | None
+    expected: Checksum | None
+
+    def __str__(self) -> str:
+        schema, table, shard = self.part
+        if "." in schema or '"' in schema:
+            schema = quote_identifier(schema)
+        found, expected = self.found or _NO_TABLE, self.expected or _NO_TABLE
+        return f"{schema}.{table} on shard {shard}: {found}, where the primary has {expected}"
+
+    @classmethod
+    def read(cls, text: str) -> Difference:
+        """The one that is told by this text, as a group does."""
+        told = _DIFFERENCE.fullmatch(text)
+        if told is None:
+            raise InternalError(f"a group tells of a difference that is not understood: {text}")
+        quoted, plain, table, shard, *sums = told.groups()
+        schema = plain if quoted is None else quoted.replace('""', '"')
+        found, expected = (
+            None if rows is None else Checksum(int(rows), int(value, 16))
+            for rows, value in (sums[:2], sums[2:])
+        )
+        return cls(TablePart(schema, table, int(shard)), found, expected)
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicaCheck:
+    """A replica compared with the primary. position: of the log, at which both were looked at.
+
+    tables, rows: what the replica had. differences: by table and shard; None if the node was not there to be asked, or
+    its group had no primary. group: whose replica it is; None for that of the database, which every node has.
+    """
+
+    node: str
+    position: int
+    tables: int
+    rows: int
+    differences: list[Difference] | None
+    group: str | None = None
+
+    @property
+    def result(self) -> str:
+        """`same`, `different` or `absent`."""
+        if self.differences is None:
+            return "absent"
+        return "different" if self.differences else "same"
+
+
+def check_database(cluster: Cluster, timeout_s: float) -> list[ReplicaCheck]:
+    """The replicas of what all nodes have, by node. Raises OperationalError (57P03) without a primary."""
+    found = {one.node: one for one in cluster.checksums(timeout_s)}
+    nodes = cluster.nodes()
+    primary = next((found[node.name] for node in nodes if node.is_primary and node.name in found), None)
+    if primary is None:
+        raise OperationalError(
+            "there is no primary to compare the replicas with",
+            sqlstate=_NO_PRIMARY,
+            hint="Try again when there is one; SHOW NODES tells.",
+            retryable=True,
+        )
+    return [
+        _compared(node.name, found.get(node.name), primary) for node in nodes if node.name != primary.node
+    ]
+
+
+def check_groups(groups: Groups, timeout_s: float) -> list[ReplicaCheck]:
+    """The replicas of all groups, by group and node. Raises errors.Error, which names the group that has failed."""
+    states = groups.states()
+    led = [state.name for state in states if state.primary is not None]
+    answers = answers_of(groups, led, "CHECK REPLICAS", timeout_s)
+    return [check for state in states for check in _of_group(state, answers.get(state.name))]
+
+
+def _of_group(state: GroupState, answer: Sequence[Row] | Error | None) -> list[ReplicaCheck]:
+    """answer: to CHECK REPLICAS there; None if it has no primary that could be asked."""
+    if answer is None:
+        return [ReplicaCheck(node, 0, 0, 0, None, state.name) for node in sorted(state.nodes)]
+    if isinstance(answer, Error):
+        answer.detail = f'The replicas of the group "{state.name}" were being checked.'
+        raise answer
+    return [
+        ReplicaCheck(
+            node_of_member(member),
+            position,
+            tables,
+            rows,
+            None if differences is None else [Difference.read(text) for text in differences],
+            state.name,
+        )
+        for member, _, position, tables, rows, differences, *_ in answer
+    ]
+
+
+def _compared(node: str, replica: ReplicaChecksums | None, primary: ReplicaChecksums) -> ReplicaCheck:
+    if replica is None:
+        return ReplicaCheck(node, primary.position, 0, 0, None)
+    found, expected = replica.checksums, primary.checksums
+    differences = [
+        Difference(part, found.get(part), expected.get(part))
+        for part in sorted({*found, *expected})
+        if found.get(part) != expected.get(part)
+    ]
+    tables = {(part.schema, part.table) for part in found}
+    rows = sum(one.rows for one in found.values())
+    return ReplicaCheck(node, replica.position, len(tables), rows, differences)
