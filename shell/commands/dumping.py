@@ -1,11 +1,13 @@
 """`.schema` and `.dump`: the database as a script that makes it again.
 
-Promises: a dump has all rows as of one moment, and each value exactly, also from a server.
+Promises: a dump has all rows as of one moment, those of tables over groups of nodes as of a second one, and each value
+exactly, also from a server.
 Leaves to others: the statements that make things (`duckraft.definitions`), those that insert (`formats/insert.py`).
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
@@ -26,6 +28,7 @@ _FOREIGN_KEY = "foreign key"
 
 _TEXTS = '"dumped texts"'
 """A table that a dump makes and drops again."""
+_OVER_GROUPS = re.compile(r" ON GROUPS \([^()]*\);$")
 
 
 def _print_schema(shell: Interpreter, words: list[str]) -> None:
@@ -49,7 +52,9 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
     for kind, *_, sql in found:
         if kind != _FOREIGN_KEY:
             shell.output.text(str(sql))
-    tables = [(schema, name) for kind, schema, name, _ in found if kind == "table"]
+    # Once a transaction has read tables over groups, it can read no others.
+    groups_last = sorted(found, key=lambda row: _OVER_GROUPS.search(str(row[-1])) is not None)
+    tables = [(schema, name) for kind, schema, name, _ in groups_last if kind == "table"]
     return tables, [str(sql) for kind, *_, sql in found if kind == _FOREIGN_KEY]
 
 

@@ -13,6 +13,7 @@ from duckraft.shell.exceptions import CommandError
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
+from tests.engine.running.grouped.in_process import InProcess
 
 Capture = pytest.CaptureFixture[str]
 
@@ -129,3 +130,16 @@ def test_a_view_of_what_is_gone_stays_as_a_comment(shell: Interpreter, capsys: C
     shell.run_text("CREATE TABLE t (a INT) REFERENCE; CREATE VIEW v AS FROM t; DROP TABLE t")
     run_command(shell, ".dump")
     assert capsys.readouterr().out.startswith("/* names what is not there: CREATE VIEW v ")
+
+
+def test_a_dump_has_tables_over_groups_beside_others(database: Database, capsys: Capture) -> None:
+    with Database.open(None, shards=1) as east, Database.open(None, shards=1) as west:
+        database.gateway.groups = InProcess({"east": east, "west": west})
+        script = dump(
+            database,
+            "CREATE TABLE away (id INTEGER PRIMARY KEY) ON GROUPS (east, west); INSERT INTO away VALUES (1);"
+            " CREATE TABLE here (id INTEGER PRIMARY KEY); INSERT INTO here VALUES (2);",
+            capsys,
+        )
+    assert '"away" ("id") VALUES\n(1);' in script
+    assert '"here" ("id") VALUES\n(2);' in script
