@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import tempfile
-from contextlib import ExitStack
 from pathlib import Path
 
 from ...gateway.home import HOME
@@ -14,7 +13,7 @@ from ...storage import duck
 from ...types import quote_identifier, quote_string
 from ..context import Context
 from .importing import all_or_nothing, run_all, run_schema
-from .rows_of_groups import rows_of_groups
+from .rows_of_groups import groups_first, one_moment, rows_of
 
 _COMMENTED = {
     "TABLE": ("tables", "[schema_name, table_name]"),
@@ -46,11 +45,10 @@ def copy_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
 
 
 def _copy_out(context: Context, target: str, parts: set[str]) -> None:
-    with context.gateway.write_lock, outline(context.gateway) as made, ExitStack() as lasting:
+    with context.gateway.write_lock, outline(context.gateway) as made:
         connection = made.connection
         _, tables = _written(connection)
         said = comments(context.gateway, connection)
-        copies = lasting.enter_context(rows_of_groups(context, tables if "DATA" in parts else ()))
         context.connections.snapshots.begin_snapshot(connection)
         try:
             if "SCHEMA" in parts:
@@ -59,9 +57,10 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
                 for comment in said:
                     duck.execute(connection, comment.sql)
             if "DATA" in parts:
-                for table in tables:
-                    source = copies.get(table.name, (HOME, *table.name))
-                    duck.execute(connection, _insert(table, (target, *table.name), source))
+                with one_moment(context, tables):
+                    for table in groups_first(context, tables):
+                        with rows_of(context, connection, table) as source:
+                            duck.execute(connection, _insert(table, _name(table, target), source))
         except BaseException:
             duck.execute(connection, "ROLLBACK")
             raise
@@ -78,7 +77,7 @@ def _copy_in(context: Context, source: str, parts: set[str]) -> None:
             run_schema(context, schema, made)
             run_all(context, said)
         if "DATA" in parts:
-            inserts = [_insert(table, table.name, (source, *table.name)) for table in tables]
+            inserts = [_insert(table, _name(table), _name(table, source)) for table in tables]
             # Rows of tables that are taken away if it fails need no transaction.
             run_all(context, inserts if "SCHEMA" in parts else ["BEGIN", *inserts, "COMMIT"])
 
@@ -103,8 +102,11 @@ def _comments(connection: duck.Connection, database: str) -> list[str]:
     ]
 
 
-def _insert(table: Outlined, target: tuple[str, ...], source: tuple[str, ...]) -> str:
+def _name(table: Outlined, *database: str) -> str:
+    return ".".join(map(quote_identifier, (*database, *table.name)))
+
+
+def _insert(table: Outlined, target: str, source: str) -> str:
     """The INSERT of all rows of one table into another that is like it."""
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    into, out_of = (".".join(map(quote_identifier, parts)) for parts in (target, source))
-    return f"INSERT INTO {into} ({columns}) SELECT {columns} FROM {out_of}"
+    return f"INSERT INTO {target} ({columns}) SELECT {columns} FROM {source}"

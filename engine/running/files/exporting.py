@@ -3,8 +3,8 @@
 A directory is what DuckDB's EXPORT writes, and any DuckDB can import it: `schema.sql`, `load.sql`, one file a table.
 How a table is sharded stands in `schema.sql` as a comment behind its columns, which only our IMPORT reads. So does what
 the format of the files loses: `exact.duckdb` has the tables with types that it has no way for.
-Promises: an export has all rows as of one moment, but for tables over groups of nodes, each of which has a moment of
-its own. One that fails leaves the directory as it was.
+Promises: an export has all rows as of one moment; those of all tables over groups of nodes as of a second one, just
+behind it. One that fails leaves the directory as it was.
 Leaves to others: IMPORT (`importing.py`), COPY FROM DATABASE (`copying_databases.py`).
 """
 
@@ -14,9 +14,8 @@ import re
 import shutil
 import tempfile
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
 from pathlib import Path
 
 from ...errors import NotSupportedError, ProgrammingError
@@ -43,10 +42,11 @@ from ...storage.directory import file_error
 from ...storage.file_types import loses, written
 from ...storage.text_files.small import read_script
 from ...system_tables.grouped import clause_of
-from ...types import Parameters, Row, quote_identifier, quote_string
+from ...types import Parameters, quote_identifier, quote_string
 from ..context import Context
 from .copying_databases import copy_database
 from .importing import EXACT, EXACT_MARK, LOAD, SCHEMA, import_database, key_comment, type_comment
+from .rows_of_groups import groups_first, one_moment, rows_of
 
 _MARK = re.compile(r"\*(?=/)|/(?=\*)")
 """The first half of what would begin or end a comment."""
@@ -212,28 +212,28 @@ def _write_rows(
     if inexact:
         duck.execute(connection, f"ATTACH {quote_string(str(folder / EXACT))} AS {exact}")
 
-    def write(table: Outlined, run: Callable[[str], list[Row]], database: str) -> None:
-        source = database + ".".join(map(quote_identifier, table.name))
+    def write(table: Outlined) -> None:
         columns = ", ".join(written(column, file_format) for column in table.columns)
         file = quote_string(f"{folder}/{table.stem}{suffix}")
-        run(f"COPY (SELECT {columns} FROM {source}) TO {file} {writing}")
-        sizes[table.sql] = _longest_row_bytes(run, source, table) if file_format == "CSV" else 0
+        with rows_of(context, connection, table) as source:
+            duck.execute(connection, f"COPY (SELECT {columns} FROM {source}) TO {file} {writing}")
+        sizes[table.sql] = _longest_row_bytes(context, connection, table) if file_format == "CSV" else 0
         if table.sql in inexact:
             schema, name = map(quote_identifier, table.name)
             names = ", ".join(quote_identifier(column.name) for column in table.columns)
-            run(f"CREATE SCHEMA IF NOT EXISTS {exact}.{schema}")
-            run(f"CREATE TABLE {exact}.{schema}.{name} AS SELECT {names} FROM {source}")
+            duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {exact}.{schema}")
+            with rows_of(context, connection, table) as source:
+                duck.execute(
+                    connection, f"CREATE TABLE {exact}.{schema}.{name} AS SELECT {names} FROM {source}"
+                )
 
     sizes: dict[str, int] = {}
-    over_groups = [table for table in tables if context.gateway.find_grouped(table.name) is not None]
     context.connections.snapshots.begin_snapshot(connection)
     try:
-        for table in tables:
-            if table not in over_groups:
-                write(table, partial(duck.rows, connection), f"{HOME}.")
+        with one_moment(context, tables):
+            for table in groups_first(context, tables):
+                write(table)
         duck.execute(connection, "COMMIT")
-        for table in over_groups:
-            write(table, lambda sql: context.run(sql).fetchall(), "")
     except BaseException:
         duck.clean_up(connection, "ROLLBACK")
         raise
@@ -243,7 +243,7 @@ def _write_rows(
     return [(table, sizes[table.sql], f" {EXACT_MARK}" if table.sql in inexact else "") for table in tables]
 
 
-def _longest_row_bytes(run: Callable[[str], list[Row]], source: str, table: Outlined) -> int:
+def _longest_row_bytes(context: Context, connection: duck.Connection, table: Outlined) -> int:
     """How long a row of CSV is at most: each character of a text may be a quote, which is doubled."""
     sizes = " + ".join(
         f"coalesce(2 * system.main.strlen(CAST({quote_identifier(column.name)} AS VARCHAR)), 0) + 3"
@@ -252,7 +252,8 @@ def _longest_row_bytes(run: Callable[[str], list[Row]], source: str, table: Outl
     )
     if not sizes:
         return 0
-    ((found,),) = run(f"SELECT max({sizes}) FROM {source}")
+    with rows_of(context, connection, table) as source:
+        ((found,),) = duck.rows(connection, f"SELECT max({sizes}) FROM {source}")
     return (found or 0) + _SHORT_BYTES * len(table.columns)
 
 

@@ -17,6 +17,7 @@ from ...errors import Error, NotSupportedError, OperationalError
 from ...gateway.composed import at_position
 from ...gateway.outline import loading
 from ...results.result import Result
+from ...sharding.values import name_list
 from ...sql.classify import StatementKind
 from ...sql.constraints import without_foreign_keys
 from ...sql.declared_types import POSTGRESQL
@@ -36,6 +37,8 @@ EXACT_MARK = "/* duckraft: as in exact.duckdb */"
 
 _CLAUSE = re.compile(r"/\*\s*duckraft:\s*(.*?)\s*\*/", re.DOTALL)
 _GROUPS = re.compile(r" ON GROUPS \((.*)\)$")
+_LISTING_SHARDS = ("SHARD BY RANGE", "SHARD BY DIRECTORY")
+"""Such tables may have too few shards for more groups than they had."""
 _TYPE = re.compile(r"/\* duckraft type: (\S+) \*/ [^/]* /\*\*/")
 _KEY = re.compile(r"/\* duckraft key: (.*?) \*/\n", re.DOTALL)
 _MISSING = ("42P01", "42883")
@@ -156,15 +159,17 @@ def _define(
 
 
 def _clause(context: Context, text: str) -> str:
-    """How a table is sharded; without the groups of nodes if this database does not have them."""
+    """How a table is sharded: over its groups if this database has them, else over those that it has, if any."""
     groups = _GROUPS.search(text)
     if groups is None:
         return text
-    known = (
-        [] if context.gateway.groups is None else [name.lower() for name in context.gateway.groups.names()]
-    )
+    known = () if context.gateway.groups is None else context.gateway.groups.names()
     named = [one.identifier.lower() for one in significant(groups[1]) if one.text != ","]
-    return text if set(named) <= set(known) else text[: groups.start()]
+    if set(named) <= {name.lower() for name in known}:
+        return text
+    if text.startswith(_LISTING_SHARDS):
+        known = known[: len(named)]
+    return text[: groups.start()] + (f" ON GROUPS ({name_list(known)})" if known else "")
 
 
 def run_all(context: Context, statements: Iterable[str]) -> None:

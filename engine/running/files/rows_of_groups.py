@@ -1,42 +1,62 @@
-"""Copies of tables over groups, for what reads all tables of this database by DuckDB.
+"""The rows of tables over groups, for what reads all tables of this database by DuckDB.
 
-Promises: the copies are on disk, so that memory is bounded, and gone afterwards.
+Promises: all of them are as of one moment. Rows pass through this node, which needs no room for them.
+Leaves to others: how groups come to show one moment (`grouped/moments.py`).
 """
 
 from __future__ import annotations
 
-import uuid
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
 
+from ...gateway.connections.transport import arrived, leaving
+from ...gateway.home import HOME
 from ...gateway.outline import Outlined
-from ...storage import duck
-from ...types import quote_identifier, quote_string
+from ...results.opening import exactly
+from ...storage import duck, interruption
+from ...storage.arriving import arriving
+from ...storage.rows import HANDED_IN
+from ...types import quote_identifier
 from ..context import Context
-
-Names = Mapping[tuple[str, str], tuple[str, ...]]
-"""The parts of the name of each copy, by the name of its table."""
 
 
 @contextmanager
-def rows_of_groups(context: Context, tables: Iterable[Outlined]) -> Iterator[Names]:
-    """The copies of those among the tables that are over groups, while the block lasts. Raises errors.Error."""
-    grouped = [table for table in tables if context.gateway.find_grouped(table.name) is not None]
-    if not grouped:
-        yield {}
+def one_moment(context: Context, tables: Iterable[Outlined]) -> Iterator[None]:
+    """While the block lasts, `rows_of` shows groups as they were when it first read one. Raises errors.Error."""
+    if not any(context.gateway.find_grouped(table.name) for table in tables):
+        yield
         return
-    connection, database = context.connections.gateway, f"copy_{uuid.uuid4().hex}"
-    file = context.gateway.scratch.path / f"{database}.duckdb"
-    copies = {table.name: (database, "main", f"t{number}") for number, table in enumerate(grouped)}
-    duck.execute(connection, f"ATTACH {quote_string(str(file))} AS {database}")
+    context.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").close()
     try:
-        for table in grouped:
-            columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-            copy, name = (
-                ".".join(map(quote_identifier, parts)) for parts in (copies[table.name], table.name)
-            )
-            context.run(f"CREATE TABLE {copy} AS SELECT {columns} FROM {name}", None).close()
-        yield copies
+        yield
     finally:
-        duck.clean_up(connection, f"DETACH {database}")
-        file.unlink(missing_ok=True)
+        with interruption.undisturbed():
+            context.run("ROLLBACK").close()
+
+
+def groups_first(context: Context, tables: Iterable[Outlined]) -> list[Outlined]:
+    """In the order that puts the moment of the groups closest to that of the other tables."""
+    return sorted(tables, key=lambda table: context.gateway.find_grouped(table.name) is None)
+
+
+@contextmanager
+def rows_of(context: Context, connection: duck.Connection, table: Outlined) -> Iterator[str]:
+    """What stands behind FROM in one statement that reads any table of the database. Raises errors.Error.
+
+    connection: which runs it; none of the session's.
+    """
+    name = ".".join(map(quote_identifier, table.name))
+    if context.gateway.find_grouped(table.name) is None:
+        yield f"{HOME}.{name}"
+        return
+    wanted, context.wants_arrow = context.wants_arrow, exactly
+    try:
+        result = context.run(f"SELECT {leaving(table.columns)} FROM {name}")
+    finally:
+        context.wants_arrow = wanted
+    with (
+        closing(result),
+        result.fetch_record_batch() as rows,
+        arriving(connection, HANDED_IN, rows.schema, rows),
+    ):
+        yield f"(SELECT {arrived(table.columns, {})} FROM {quote_identifier(HANDED_IN)})"
