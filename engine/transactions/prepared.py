@@ -4,7 +4,8 @@ They are rows of a shard: of the lowest that the transaction has changed, or of 
 none.
 
     duckraft.prepared    transaction VARCHAR    its id
-                         part INTEGER           0 for what it is and locks (`_encode`); from 1 on what it does, in order
+                         part INTEGER           0 for what it is and locks (`_encode`); from 1 on what it does, in order;
+                                                NULL in rows that only keep large parts apart (`_keep_apart`)
                          shard INTEGER          where that is done
                          body BLOB              operations, as in `storage/operations.py`
 
@@ -42,6 +43,7 @@ NAME_BYTES_MAX = 199
 ON_MOST_NODES = "semi sync (1)"
 """The mode of replication of both commits: whoever coordinates several databases relies on them."""
 _VERSION = 1
+_VECTOR_ROWS = 2048
 
 
 @dataclass(frozen=True, slots=True)
@@ -320,6 +322,7 @@ def write(head: Head, writers: Sequence[ShardWriter], home: ShardWriter, *, make
             rows.append((head.transaction, parts, writer.number, body))
             if sum(len(row[-1]) for row in rows) >= LARGE_BYTES:
                 _insert(rows, home)
+                _keep_apart(head, home)
                 home.log_pending()
                 rows = []
     known = tuple((number, body) for _, _, number, body in rows) if len(rows) == parts else ()
@@ -331,6 +334,16 @@ def write(head: Head, writers: Sequence[ShardWriter], home: ShardWriter, *, make
 def _insert(rows: Sequence[tuple[str, int, int, bytes]], home: ShardWriter) -> None:
     values = ", ".join(["(?, ?, ?, ?)"] * len(rows))
     _run(home, f"INSERT INTO {_table(home.number)} VALUES {values}", [value for row in rows for value in row])
+
+
+def _keep_apart(head: Head, home: ShardWriter) -> None:
+    """Let the next rows be in another vector than those before.
+
+    From a file DuckDB reads all values of a vector for the sake of one. Side by side, the parts of a large load would
+    all be in memory at once, and be read anew for each of them.
+    """
+    empty = f"SELECT ? FROM system.main.range({_VECTOR_ROWS})"
+    _run(home, f"INSERT INTO {_table(home.number)} (transaction) {empty}", [head.transaction])
 
 
 def operations(head: Head, home: ShardWriter) -> Iterator[tuple[int, bytes]]:

@@ -105,6 +105,20 @@ def test_single_rows_and_large_loads_are_prepared(session: Session, other: Sessi
     assert rows(session, "SELECT count(*), sum(v - id) FROM t WHERE id >= 1000") == [(199_000, 0)]
 
 
+def test_a_load_is_committed_from_the_file_with_less_memory_than_it_has_bytes(tmp_path: Path) -> None:
+    with Database.open(tmp_path / "data", shards=1, threads=1) as database:
+        session = database.session()
+        session.execute("CREATE TABLE wide (id BIGINT, a UBIGINT, b UBIGINT, c UBIGINT) SHARD BY HASH (id)")
+        prepare(
+            session, "INSERT INTO wide SELECT i, hash(i), hash(-i), hash(i, 1) FROM range(3_000_000) r(i)"
+        )
+        session.execute("CHECKPOINT")
+    with Database.open(tmp_path / "data", threads=1, memory_limit="64MB") as database:
+        session = database.session()
+        session.execute("COMMIT PREPARED 'one'")
+        assert rows(session, "SELECT count(*) FROM wide") == [(3_000_000,)]
+
+
 def test_locks_of_reading_stay_too(session: Session, other: Session) -> None:
     prepare(session, "SELECT sum(v) FROM t", begin="BEGIN ISOLATION LEVEL SERIALIZABLE")
     assert state_of(other, "UPDATE t SET v = 5 WHERE id = 3") == "55P03"
