@@ -13,9 +13,9 @@ import secrets
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import count
-from math import gcd
 
 from ..errors import ProgrammingError
+from .forming import new_groups
 from .mirror import Mirror
 from .store import (
     TIMEOUT_S,
@@ -85,14 +85,15 @@ class GroupRecords:
             )
         return group
 
-    def form(self, nodes: Sequence[str], replicas: int, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Note groups for those of these nodes that keep none, unless they are too few. replicas: nodes of each."""
+    def form(self, zones: Mapping[str, str], replicas: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        """Note groups for the nodes that keep none, unless they are too few. zones, replicas: as for `new_groups`."""
         known = self.read(timeout_s=timeout_s)
-        free = [node for node in nodes if not any(node in group.nodes for group in known.groups)]
+        free = [node for node in zones if not any(node in group.nodes for group in known.groups)]
         if len(free) < replicas:
             return
         names = known.free_names()
-        new = [Group(next(names), secrets.token_hex(16), one) for one in evenly_shared(free, replicas)]
+        formed = new_groups(free, zones, [group.nodes for group in known.groups], replicas)
+        new = [Group(next(names), secrets.token_hex(16), nodes) for nodes in formed]
         conditions = tuple(absent(_key(group.name)) for group in new)
         self._store.commit(Transaction(conditions, tuple(map(_put, new))), timeout_s=timeout_s)
 
@@ -164,15 +165,6 @@ class GroupRecords:
     def follow(self) -> Mirror[KnownGroups]:
         """What is noted, and how that changes from now on."""
         return Mirror(self._store, PREFIX, _known)
-
-
-def evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
-    """The nodes of the fewest groups by which all keep the same share. replicas: nodes of each group.
-
-    No two groups have the same first node, which is the first primary.
-    """
-    ring = [*nodes, *nodes]
-    return [tuple(ring[at : at + replicas]) for at in range(0, len(nodes), gcd(len(nodes), replicas))]
 
 
 def member_name(node: str, number: int) -> str:

@@ -7,13 +7,13 @@ Leaves to others: groups that are made before anybody needs them (`duckraft.prox
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 
 from ...admin.clustered import cluster_of
 from ...admin.replication import Replication
 from ...coordination.cluster_settings import replicas_of
-from ...coordination.groups import GroupRecords, evenly_shared
+from ...coordination.forming import new_groups
+from ...coordination.groups import GroupRecords
 from ...errors import ProgrammingError
 from ...gateway.groups import GroupState
 from ...sql.clauses import CreateTable, ShardClause
@@ -69,7 +69,7 @@ def _known(context: Context, clause: ShardClause) -> tuple[str, ...]:
 def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
     """The groups of the named nodes; none if all nodes keep everything."""
     cluster = cluster_of(context.gateway)
-    known = [node.name for node in cluster.nodes()]
+    known = {node.name: node.zone for node in cluster.nodes()}
     for node in clause.nodes:
         if node not in known:
             raise ProgrammingError(
@@ -86,20 +86,9 @@ def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
     kept = {node for group in groups for node in group.nodes}
     if alone := [node for node in dict.fromkeys(clause.nodes) if node not in kept]:
         names = GroupRecords(cluster.store).read().free_names()
-        for nodes in _new(alone, known, groups, min(replicas, len(known))):
+        for nodes in new_groups(alone, known, [group.nodes for group in groups], min(replicas, len(known))):
             groups.append(replication.create_group(next(names), nodes))
     return tuple(dict.fromkeys(_group_of(node, groups) for node in clause.nodes))
-
-
-def _new(
-    alone: Sequence[str], known: Sequence[str], groups: Sequence[GroupState], replicas: int
-) -> list[tuple[str, ...]]:
-    """The nodes of groups that have those which are in none yet, beside such as are in few."""
-    if len(alone) >= replicas:
-        return evenly_shared(alone, replicas)
-    uses = Counter(node for group in groups for node in group.nodes)
-    others = sorted((node for node in known if node not in alone), key=lambda node: uses[node])
-    return [(*alone, *others[: replicas - len(alone)])]
 
 
 def _group_of(node: str, groups: Sequence[GroupState]) -> str:

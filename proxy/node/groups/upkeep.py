@@ -76,11 +76,11 @@ class Upkeep:
     def _form_groups(self) -> None:
         """Raises errors.Error."""
         replicas = replicas_of(self._home.settings().get("replicas", ALL_NODES))
-        nodes = [one.name for one in self._home.members() if one.state is MemberState.ACTIVE]
-        if replicas is None or len(nodes) <= replicas or self._formed == (nodes, replicas):
+        zones = {one.name: one.zone for one in self._home.members() if one.state is MemberState.ACTIVE}
+        if replicas is None or len(zones) <= replicas or self._formed == (zones, replicas):
             return
-        self._records.form(nodes, replicas)
-        self._formed = nodes, replicas
+        self._records.form(zones, replicas)
+        self._formed = zones, replicas
 
     def _part_primaries(self) -> None:
         """Move one primary from a node that has several to one that has fewer. Raises errors.Error."""

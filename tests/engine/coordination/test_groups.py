@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.coordination.groups import Group, GroupRecords, KnownGroups, evenly_shared
+from duckraft.engine.coordination.groups import Group, GroupRecords, KnownGroups
 from duckraft.engine.coordination.local_store import LocalStore
 from duckraft.engine.errors import ProgrammingError
 
@@ -43,11 +43,6 @@ def test_what_nodes_have_of_a_group_is_known_until_it_is_gone(records: GroupReco
     records.drop("g1")
     with pytest.raises(ProgrammingError, match="no group"):
         records.drop("g1")
-
-
-def test_nodes_share_evenly_by_few_groups() -> None:
-    assert evenly_shared("abcdef", 3) == [("a", "b", "c"), ("d", "e", "f")]
-    assert evenly_shared("abcd", 3) == [("a", "b", "c"), ("b", "c", "d"), ("c", "d", "a"), ("d", "a", "b")]
 
 
 def test_a_group_is_placed_on_other_nodes(records: GroupRecords) -> None:

@@ -120,3 +120,10 @@ def test_a_node_with_two_primaries_gives_one_to_a_node_without(
     assert moved() == ['FAILOVER TO "n3.3"']
     other.told = [standing("n1.1"), standing("n3.3", is_primary=True)]
     assert len(moved()) == 1
+
+
+def test_groups_are_formed_over_zones(home: Fixture) -> None:
+    home.members = [Member(f"n{at}", "", "", zone) for at, zone in enumerate("aabb", start=1)]
+    home.settings = {"replicas": "2"}
+    home.upkeep.look()
+    assert [group.nodes for group in home.records.read().groups] == [("n1", "n3"), ("n2", "n4")]

@@ -1,0 +1,55 @@
+"""Which nodes form a group where nobody says so.
+
+Promises: a group has nodes in as many zones as it can, also where a zone with few nodes then has more to keep than the
+others. A node whose zone is not known counts as one that stands apart. No two new groups have the same first node,
+which is the first primary.
+Leaves to others: when groups are formed, and noting them (`groups.py`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from math import gcd
+
+
+def new_groups(
+    alone: Sequence[str], zones: Mapping[str, str], groups: Iterable[Sequence[str]], replicas: int
+) -> list[tuple[str, ...]]:
+    """The nodes of groups by which each of those that are `alone` is in one.
+
+    zones: of all nodes that may be taken, by node; empty if not known. groups: the nodes of those that there are.
+    replicas: how many nodes each has.
+    """
+    known = Counter(zone for zone in zones.values() if zone)
+    is_any_as_good = max(known.values(), default=0) <= 1 or len(set(zones.values())) == 1
+    if is_any_as_good and len(alone) >= replicas:
+        return _evenly_shared(alone, replicas)
+    uses = Counter(node for nodes in groups for node in nodes)
+    formed: list[tuple[str, ...]] = []
+    for first in alone:
+        if not uses[first]:
+            formed.append(_group_of(first, alone, zones, uses, replicas))
+            uses.update(formed[-1])
+    return formed
+
+
+def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
+    """The nodes of the fewest groups by which all keep the same share."""
+    ring = [*nodes, *nodes]
+    return [tuple(ring[at : at + replicas]) for at in range(0, len(nodes), gcd(len(nodes), replicas))]
+
+
+def _group_of(
+    first: str, alone: Sequence[str], zones: Mapping[str, str], uses: Counter[str], replicas: int
+) -> tuple[str, ...]:
+    """A node with others: of the zones that have fewest in the group, those that are in fewest groups."""
+    nodes = [first]
+
+    def rank(node: str) -> tuple[int, int, bool]:
+        neighbours = sum(zones[other] == zones[node] for other in nodes) if zones[node] else 0
+        return neighbours, uses[node], node not in alone
+
+    while len(nodes) < replicas:
+        nodes.append(min((node for node in zones if node not in nodes), key=rank))
+    return tuple(nodes)
