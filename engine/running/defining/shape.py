@@ -109,7 +109,8 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
     clause = create.clause
     other = None
     if clause.colocate_with is not None:
-        other = gateway.find_table(clause.colocate_with)
+        grouped = gateway.find_grouped(clause.colocate_with) if clause.groups else None
+        other = gateway.find_table(clause.colocate_with) if grouped is None else grouped.table
         if other is None:
             raise ProgrammingError(
                 f'table "{".".join(clause.colocate_with)}" does not exist',

@@ -1,13 +1,16 @@
-"""Which groups are the shards of a new table: those that its CREATE TABLE names, those of the nodes that it names, or
-all, where the cluster keeps a shard on some of its nodes only.
+"""Which groups are the shards of a new table: those that its CREATE TABLE names, those of the nodes that it names,
+those of the table that it is co-located with, or all, where the cluster keeps a shard on some of its nodes only.
 
-Promises: each named node keeps a part of the table. Where one belongs to no group, groups are made that have it.
+Promises: each named node keeps a part of the table. Where one belongs to no group, groups are made that have it. A
+table with fewer shards than there are groups goes to those that hold least and are least busy.
 Leaves to others: groups that are made before anybody needs them (`duckraft.proxy.node.groups.upkeep`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
+from typing import TYPE_CHECKING
 
 from ...admin.clustered import cluster_of
 from ...admin.replication import Replication
@@ -15,12 +18,24 @@ from ...coordination.cluster_settings import replicas_of
 from ...coordination.forming import new_groups
 from ...coordination.groups import GroupRecords
 from ...errors import ProgrammingError
-from ...gateway.groups import GroupState
+from ...gateway.asking_groups import ask_groups
+from ...gateway.groups import GroupState, tables_in
 from ...sql.clauses import CreateTable, ShardClause
+from ...system_tables.grouped import groups_of
 from ..context import Context
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
 
 _REPLICAS = 3
 """Of groups that somebody needs, while the cluster has no number of its own."""
+_BURDEN = """
+    SELECT (SELECT coalesce(system.main.sum(bytes), 0)::DOUBLE FROM duckraft.shards),
+        (SELECT coalesce(system.main.sum(total_ms), 0) FROM duckraft.statements_window WHERE "window" = 'minute')
+"""
+_ASK_S = 3.0
+_LITTLE_BYTES, _LITTLE_MS = 1 << 20, 60_000
+"""Shares are of this much at least: what nearly empty groups hold, and idle ones do, tells nothing."""
 
 
 def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
@@ -30,16 +45,53 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
         raise ProgrammingError(
             "a table is ON GROUPS or ON NODES, not both", sqlstate="42601", position=clause.position
         )
-    if clause.groups:
-        return _known(context, clause)
-    if clause.nodes:
-        return _of_nodes(context, clause)
+    if clause.colocate_with is not None:
+        return _beside(context, clause, clause.colocate_with)
+    if clause.groups or clause.nodes:
+        return _named(context, clause)
     groups, cluster = context.gateway.groups, context.gateway.cluster
     if made.temporary or clause.kind is None or groups is None or cluster is None:
         return ()
     if replicas_of(cluster.configuration()["replicas"]) is None:
         return ()
-    return tuple(groups.names())[: _shards(clause)]
+    names, shards = groups.names(), _shards(clause)
+    if shards is None or shards >= len(names):
+        return tuple(names)
+    chosen = _least_burdened(context.gateway, names)[:shards]
+    return tuple(
+        name for name in names if name in chosen
+    )  # In one order, which puts equal keys in one group.
+
+
+def _named(context: Context, clause: ShardClause) -> tuple[str, ...]:
+    return _known(context, clause) if clause.groups else _of_nodes(context, clause)
+
+
+def _beside(context: Context, clause: ShardClause, name: tuple[str, ...]) -> tuple[str, ...]:
+    """The groups of the table of this name, which the clause may name, too."""
+    other = context.gateway.find_grouped(name)
+    theirs = () if other is None else tuple(groups_of(other))
+    is_there = other is not None or context.gateway.find_table(name) is not None
+    if is_there and (clause.groups or clause.nodes) and set(_named(context, clause)) != set(theirs):
+        raise ProgrammingError(
+            f'COLOCATE WITH puts the table where "{name[-1]}" is: on {", ".join(theirs) or "all nodes"}',
+            sqlstate="42P17",
+            hint="Leave ON GROUPS or ON NODES out.",
+            position=clause.position,
+        )
+    return theirs
+
+
+def _least_burdened(gateway: Gateway, names: Sequence[str]) -> list[str]:
+    """The groups by their share of all bytes and of all work of the last minute, then by how many tables they have.
+
+    Those that do not tell come last.
+    """
+    told = {name: rows[0] for name, rows in ask_groups(gateway.groups, names, _BURDEN, _ASK_S).items()}
+    all_bytes = max(_LITTLE_BYTES, sum(size for size, _ in told.values()))
+    all_ms = max(_LITTLE_MS, sum(busy_ms for _, busy_ms in told.values()))
+    shares = {name: round(size / all_bytes + busy_ms / all_ms, 1) for name, (size, busy_ms) in told.items()}
+    return sorted(names, key=lambda name: (shares.get(name, inf), len(tables_in(gateway.catalog, name))))
 
 
 def _shards(clause: ShardClause) -> int | None:

@@ -192,11 +192,9 @@ def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
 
 
 def _count(made: CreateTable, *, has_key: bool) -> int | None:
-    """How many parts the rows fall into; None where bounds or entries say it."""
+    """How many parts the rows fall into; None where bounds, entries or another table say it."""
     kind, count = made.clause.kind, len(made.clause.groups)
-    if kind in ("range", "directory"):
-        return None
-    if kind == "reference":
+    if kind in ("range", "directory", "reference") or made.clause.colocate_with is not None:
         return None
     is_hashed = kind in ("hash", "consistent hash") or (kind is None and has_key)
     return count * _PARTS if is_hashed else count

@@ -12,6 +12,7 @@ from duckraft import Hash
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.running.grouped import placing
 from duckraft.engine.session import Session
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.running.grouped.in_process import InProcess
@@ -83,6 +84,50 @@ def test_tables_are_spread_where_a_shard_is_kept_by_some_nodes_only(home: Databa
     assert placed(session, "SHARD BY RANGE (id) ((10))") == ("g1",)
     assert placed(session, "SHARD BY DIRECTORY (id) (SHARD 0 VALUES (1), DEFAULT SHARD 1)") == ("g1", "g2")
     assert placed(session, "") == ()
+
+
+@pytest.fixture
+def three(session: Session) -> Session:
+    """With three groups that take tables by themselves."""
+    session.execute("SET CLUSTER replicas = 2")
+    for number in (1, 2, 3):
+        session.execute(f"CREATE REPLICATION GROUP g{number} ON NODES (n{2 * number - 1}, n{2 * number})")
+    return session
+
+
+def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
+    three.execute("CREATE TABLE large (id BIGINT) SHARD BY HASH (id) SHARDS 1")
+    assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g2",)  # It has fewer tables.
+    three.execute("INSERT INTO large FROM range(200000)")
+    for name in ("small", "smaller"):
+        three.execute(f"CREATE TABLE {name} (id BIGINT) SHARD BY HASH (id) ON GROUPS (g2)")
+    assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g3",)
+    assert placed(three, "SHARD BY HASH (id) SHARDS 2") == ("g2", "g3")
+
+
+def test_few_shards_keep_away_from_groups_that_are_busy_or_silent(
+    three: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(placing, "ask_groups", lambda *_: {"g2": [(0, 50_000)], "g3": [(0, 20)]})
+    assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g3",)
+    assert placed(three, "SHARD BY HASH (id) SHARDS 2") == ("g2", "g3")
+
+
+def test_a_table_goes_where_the_one_is_that_it_is_colocated_with(home: Database, three: Session) -> None:
+    three.execute("CREATE TABLE here (id BIGINT PRIMARY KEY)")
+    three.execute("CREATE TABLE away (id BIGINT PRIMARY KEY) SHARD BY HASH (id) ON GROUPS (g3, g1)")
+    assert placed(three, "SHARD BY HASH (id) COLOCATE WITH here") == ()
+    assert placed(three, "COLOCATE WITH away ON GROUPS (g1, g3)") == ("g3", "g1")
+    three.execute("CREATE TABLE beside (k BIGINT) SHARD BY HASH (k) COLOCATE WITH away")
+    assert home.sharding.table("beside").colocated_with == ("away",)
+    for clause, sqlstate in (
+        ("away ON GROUPS (g2)", "42P17"),
+        ("here ON NODES (n1)", "42P17"),
+        ("nosuch", "42P01"),
+    ):
+        with pytest.raises(Error) as caught:
+            placed(three, f"COLOCATE WITH {clause}")
+        assert caught.value.sqlstate == sqlstate
 
 
 def test_a_cluster_of_few_nodes_has_the_table_on_all(home: Database, session: Session) -> None:
