@@ -1,24 +1,30 @@
 """`db.failover`: which node is the primary, and which nodes take part.
 
 Promises: what is asked for is done, or begun and refused with a reason, when a method returns. The nodes agree on it:
-whatever node is asked, it holds for all.
-Leaves to others: noticing that a node has failed, and doing without it (`replication`).
+whatever node is asked, it holds for all, and for the groups of nodes that have a primary.
+Leaves to others: noticing that a node has failed, and doing without it (`replication`); telling groups who is
+drained (`duckraft.proxy.node.groups.upkeep`).
 """
 
 from __future__ import annotations
 
+import time
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ..errors import OperationalError, ProgrammingError
 from ..sql.durations import milliseconds, shown
+from ..storage import interruption
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
     from ..gateway.cluster import ClusterEvent, NodeState
     from ..gateway.gateway import Gateway
+    from ..gateway.groups import GroupState
 
 TIMEOUT_S = 60.0
 """How long a change of nodes may take unless the caller says otherwise."""
+_LOOK_S = 0.1
 
 
 class Failover:
@@ -49,9 +55,32 @@ class Failover:
     def drain(self, node: str, *, timeout_s: float = TIMEOUT_S) -> None:
         """Take a node's offices from it, for instance before it is stopped; its clients may stay until they leave.
 
-        Raises ProgrammingError (42704) for no such node.
+        It stays the primary of a group in which no other node could be.
+        Raises ProgrammingError (42704) for no such node, OperationalError (57P03) if a group is not led by another one
+        in time.
         """
+        ends_s = time.monotonic() + timeout_s
         cluster_of(self._gateway).drain(node, timeout_s)
+        while led := self._to_hand_over(node):
+            if time.monotonic() > ends_s:
+                raise OperationalError(
+                    f'node "{node}" is drained, but still the primary of the group {", ".join(led)}',
+                    sqlstate="57P03",
+                    hint="It hands over when another node has caught up; SHOW GROUPS tells.",
+                    retryable=True,
+                )
+            interruption.check()
+            time.sleep(_LOOK_S)
+
+    def _to_hand_over(self, node: str) -> list[str]:
+        """The groups whose primary a node is, while they have another one that is there and not drained."""
+        others = {one.name for one in self.nodes() if one.state == "active"} - {node}
+        return [
+            one.name for one in self._groups() if one.primary == node and others.intersection(one.present)
+        ]
+
+    def _groups(self) -> Sequence[GroupState]:
+        return () if self._gateway.groups is None else self._gateway.groups.states()
 
     def resume(self, node: str) -> None:
         """Have a drained node take part again, or one that waits for it after a failure. Raises as `drain`."""
@@ -60,17 +89,27 @@ class Failover:
     def remove(self, node: str, *, timeout_s: float = TIMEOUT_S) -> None:
         """Have a node belong to the cluster no longer. Its data directory stays, and cannot come back.
 
+        Its groups go on with one replica less, until a new node of its name takes its place, or they are given another.
         Raises ProgrammingError (42704) for no such node, OperationalError (55006) for one that is up and not drained,
-        or keeps a group alone.
+        or is the last of a group.
         """
         cluster = cluster_of(self._gateway)
-        groups = () if self._gateway.groups is None else self._gateway.groups.states()
-        if alone := [one.name for one in groups if one.nodes == (node,) and one.present]:
+        states = self._groups()
+        if alone := [one.name for one in states if one.present == (node,)]:
             raise OperationalError(
                 f'node "{node}" alone keeps the group {", ".join(alone)}',
                 sqlstate="55006",
                 hint="ALTER REPLICATION GROUP … ON NODES moves it to others.",
             )
+        groups = self._gateway.groups
+        may_go = any(
+            one.name == node and (one.state == "draining" or not one.is_present) for one in self.nodes()
+        )
+        if groups is not None and may_go:
+            # First, since it may be needed for the majority that lets it go.
+            for state in states:
+                if node in state.nodes and state.primary is not None:
+                    groups.release(state.name, [node])
         cluster.remove(node, timeout_s)
 
     def set_recovery(self, node: str, strategy: str) -> None:

@@ -157,7 +157,7 @@ COMMANDS = (
     ),
     Command(
         "DRAIN NODE node",
-        "Move a node's roles to other nodes and give it no new ones, so that it can be stopped"
+        "Move a node's roles, also in groups, to other nodes and give it no new ones, so that it can be stopped"
         " without a failover.",
         "DRAIN NODE n3",
         _GROUP,
@@ -176,7 +176,7 @@ COMMANDS = (
     ),
     Command(
         "REMOVE NODE node",
-        "Remove a node from the cluster; its process ends. It must be drained or down.",
+        "Remove a node from the cluster and its groups; its process ends. It must be drained or down.",
         "REMOVE NODE n3",
         _GROUP,
         Right.OPERATE,

@@ -1,9 +1,9 @@
 """What the primary of the home cluster sees to in all groups.
 
-Promises: the settings of the home cluster hold in its groups, but for those of its alerts. Where a node was replaced by
-another one of its name, the group has the new one, and does not count the old one any longer. Where the cluster has
-more nodes than replicas, those that keep no group form some. A node is the primary of several groups only where the
-others of theirs have as much to do.
+Promises: the settings of the home cluster hold in its groups, but for those of its alerts. A node that is drained
+is so in its groups, too, unless all of theirs are. Where a node was replaced by another one of its name, the group has
+the new one, and does not count the old one any longer. Where the cluster has more nodes than replicas, those that keep
+no group form some. A node is the primary of several groups only where the others of theirs have as much to do.
 Leaves to others: groups that somebody asks for (`duckraft.engine.admin.replication`).
 """
 
@@ -48,6 +48,8 @@ class Upkeep:
         self._guests = guests
         self._settings: dict[str, dict[str, str]] = {}
         """Those that a group has by now, by its id."""
+        self._drained: dict[tuple[str, str], bool] = {}
+        """What a group was told last of a member, by its id and the member's name."""
         self._settled: dict[str, object] = {}
         """The members of the home cluster, and the nodes of a group, for which it has no old members."""
         self._part_at_s = 0.0
@@ -63,12 +65,14 @@ class Upkeep:
         """Do what is to be done now."""
         if not self._home.is_primary():
             self._settings.clear()  # Another node may change them meanwhile.
+            self._drained.clear()
             return
         with suppress(Error):
             self._form_groups()
         with suppress(Error):
             self._part_primaries()
         for guest in self._guests():
+            self._share_drained(guest)
             with suppress(Error):  # It is tried again.
                 self._share_settings(guest)
                 self._release_replaced(guest)
@@ -89,13 +93,27 @@ class Upkeep:
         self._part_at_s = time.monotonic() + _PART_S
         told = [(guest, guest.standing()) for guest in self._guests()]
         leads = Counter(node_of_member(one.name) for _, members in told for one in members if one.is_primary)
+        drained = {one.name for one in self._home.members() if one.state is MemberState.DRAINING}
         for guest, members in told:
             most = max((leads[node_of_member(one.name)] for one in members if one.is_primary), default=0)
-            present = [one.name for one in members if one.is_present]
-            idlest = min(present, key=lambda name: leads[node_of_member(name)], default="")
-            if most > leads[node_of_member(idlest)] + 1:
+            able = [one.name for one in members if one.is_present and node_of_member(one.name) not in drained]
+            idlest = min(able, key=lambda name: leads[node_of_member(name)], default="")
+            if able and most > leads[node_of_member(idlest)] + 1:
                 guest.execute(f"FAILOVER TO {quote_identifier(idlest)}")
                 return
+
+    def _share_drained(self, guest: Guest) -> None:
+        """What cannot be told now, as to a member that is still to join, is the next time."""
+        members = [one for one in self._home.members() if one.name in guest.group.nodes]
+        has_active = any(one.state is MemberState.ACTIVE for one in members)
+        for one in members:
+            name = member_name(one.name, one.number)
+            is_drained = has_active and one.state is MemberState.DRAINING
+            if self._drained.get((guest.group.id, name)) != is_drained:
+                self._drained.pop((guest.group.id, name), None)  # What fails may have had an effect.
+                with suppress(Error):
+                    guest.execute(f"{'DRAIN' if is_drained else 'RESUME'} NODE {quote_identifier(name)}")
+                    self._drained[guest.group.id, name] = is_drained
 
     def _share_settings(self, guest: Guest) -> None:
         """Raises errors.Error."""

@@ -132,7 +132,7 @@ class FakeCluster:
         self.members[node] = replace(self._known(node), state="active")
 
     def remove(self, node: str, timeout_s: float) -> None:
-        if self._known(node).state == "active":
+        if self._known(node).state == "active" and self._known(node).is_present:
             raise OperationalError(f'"{node}" is up and takes part', sqlstate="55006")
         del self.members[node]
 
@@ -155,13 +155,14 @@ class FakeGroups:
     """The groups of such a cluster, which are complete as soon as they are noted.
 
     released: who has left one. lost: those that have no primary. answers: of each, by the beginning of a statement.
-    asked: the statements that they got.
+    absent: nodes that are not there for them. asked: the statements that they got.
     """
 
     def __init__(self, cluster: FakeCluster) -> None:
         self._records = GroupRecords(cluster.store)
         self.released: list[tuple[str, tuple[str, ...]]] = []
         self.lost: set[str] = set()
+        self.absent: set[str] = set()
         self.answers: dict[str, dict[str, Sequence[Row] | Error]] = {}
         self.asked: list[tuple[str, str]] = []
 
@@ -170,8 +171,9 @@ class FakeGroups:
 
     def states(self) -> Sequence[GroupState]:
         known = self._records.read().groups
-        primaries = {one.name: None if one.name in self.lost else one.nodes[0] for one in known}
-        return [GroupState(one.name, one.nodes, primaries[one.name], one.nodes) for one in known]
+        present = {one.name: tuple(node for node in one.nodes if node not in self.absent) for one in known}
+        primaries = {name: None if name in self.lost else nodes[0] for name, nodes in present.items()}
+        return [GroupState(one.name, one.nodes, primaries[one.name], present[one.name]) for one in known]
 
     def release(self, group: str, nodes: Collection[str]) -> None:
         self.released.append((group, tuple(nodes)))

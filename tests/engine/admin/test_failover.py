@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
+from duckraft.engine.admin import failover as module
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
-from tests.engine.admin.fake_cluster import FakeCluster
+from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.admin.support import sqlstate_of
 
 
@@ -32,3 +35,50 @@ def test_without_a_cluster_it_says_how_to_make_one(database: Database) -> None:
         database.failover.drain("n1")
     assert caught.value.sqlstate == "55000"
     assert "duckraft cluster up" in (caught.value.hint or "")
+
+
+@pytest.fixture
+def groups(database: Database, cluster: FakeCluster) -> FakeGroups:
+    database.gateway.groups = groups = FakeGroups(cluster)
+    database.replication.create_group("east", ["n1", "n2"])
+    database.replication.create_group("west", ["n3", "n2"])
+    return groups
+
+
+def test_draining_waits_until_another_node_leads_the_groups(
+    database: Database, groups: FakeGroups, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with pytest.raises(OperationalError, match="still the primary of the group west"):
+        database.failover.drain("n3", timeout_s=0)
+    monkeypatch.setattr(module.interruption, "check", lambda: groups.absent.add("n3"))
+    database.failover.drain("n3")
+    assert database.replication.groups()[1].primary == "n2"
+
+
+def test_a_drained_node_leads_a_group_that_nobody_else_could(database: Database, groups: FakeGroups) -> None:
+    database.failover.drain("n2")
+    database.failover.drain("n3", timeout_s=0)
+    assert database.replication.groups()[1].primary == "n3"
+
+
+def test_a_removed_node_leaves_its_groups_but_not_as_their_last(
+    database: Database, groups: FakeGroups
+) -> None:
+    assert sqlstate_of(lambda: database.failover.remove("n2")) == "55006"
+    assert groups.released == []
+    database.failover.drain("n2")
+    database.failover.remove("n2")
+    assert groups.released == [("east", ("n2",)), ("west", ("n2",))]
+    groups.absent.add("n2")
+    database.failover.drain("n3")
+    with pytest.raises(OperationalError, match="alone keeps the group west"):
+        database.failover.remove("n3")
+
+
+def test_a_node_that_is_down_is_removed_though_a_group_has_no_primary(
+    database: Database, cluster: FakeCluster, groups: FakeGroups
+) -> None:
+    cluster.members["n2"] = replace(cluster.members["n2"], is_present=False)
+    groups.lost.add("east")
+    database.failover.remove("n2")
+    assert (groups.released, list(cluster.members)) == ([("west", ("n2",))], ["n1", "n3"])

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import cast
 
 import pytest
 
 from duckraft.engine.coordination.groups import Group, GroupRecords
 from duckraft.engine.coordination.local_store import LocalStore
-from duckraft.engine.coordination.membership import Member
+from duckraft.engine.coordination.membership import Member, MemberState
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.groups import upkeep
 from duckraft.proxy.node.groups.guest import Guest
@@ -35,6 +36,9 @@ class FakeGuest:
         if statements[0].startswith(self.refuses):
             raise OperationalError("not now")
         self.ran.extend(statements)
+
+    def got(self, *beginnings: str) -> list[str]:
+        return [sql for sql in self.ran if sql.startswith(beginnings)]
 
     def standing(self) -> list[Standing]:
         return self.told
@@ -68,10 +72,10 @@ def test_settings_of_the_home_cluster_are_told_when_they_change(home: Fixture) -
     for _ in range(2):
         home.upkeep.look()
     heartbeat, failure = "SET CLUSTER heartbeat_interval = '9ms'", "SET CLUSTER failure_timeout = '1s'"
-    assert home.guest.ran == [heartbeat, failure]
+    assert home.guest.got("SET") == [heartbeat, failure]
     home.is_primary, home.settings = False, {"failure_timeout": "2s"}
     home.upkeep.look()
-    assert home.guest.ran == [heartbeat, failure]
+    assert home.guest.got("SET") == [heartbeat, failure]
 
 
 def test_a_replaced_node_leaves_once_the_new_one_is_there(home: Fixture) -> None:
@@ -127,3 +131,31 @@ def test_groups_are_formed_over_zones(home: Fixture) -> None:
     home.settings = {"replicas": "2"}
     home.upkeep.look()
     assert [group.nodes for group in home.records.read().groups] == [("n1", "n3"), ("n2", "n4")]
+
+
+def test_a_drained_node_is_so_in_its_groups_unless_all_are(home: Fixture) -> None:
+    def told(*drained: str) -> list[str]:
+        states = {True: MemberState.DRAINING, False: MemberState.ACTIVE}
+        home.members = [replace(one, state=states[one.name in drained]) for one in home.members]
+        home.guest.ran.clear()
+        home.upkeep.look()
+        return home.guest.got("DRAIN", "RESUME")
+
+    assert told() == [
+        'RESUME NODE "n1.1"',
+        'RESUME NODE "n2.2"',
+    ]  # Another primary may have told it otherwise.
+    home.guest.refuses = "DRAIN"
+    assert told("n1") == []
+    home.guest.refuses = "nothing"
+    assert told("n1") == ['DRAIN NODE "n1.1"']
+    assert told("n1") == []
+    assert told("n1", "n2") == ['RESUME NODE "n1.1"']
+
+
+def test_a_drained_node_is_given_no_primary(home: Fixture) -> None:
+    home.guests.append(home.guest)
+    home.guest.told = [standing("n1.1", is_primary=True), standing("n2.2")]
+    home.members[1] = replace(home.members[1], state=MemberState.DRAINING)
+    home.upkeep.look()
+    assert home.guest.got("FAILOVER") == []
