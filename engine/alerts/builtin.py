@@ -13,6 +13,7 @@ _S, _MIN = 1000, 60_000
 
 _VERSIONS = "('duckraft ' || version || ' with DuckDB ' || duckdb)"
 _NODES_WHY = "string_agg(node || ' (' || ailments || ')', ', ' ORDER BY node)"
+_IN_GROUP = "group_name || ' on ' || node"
 
 OF_CLUSTERS: tuple[AlertRule, ...] = (
     AlertRule(
@@ -51,6 +52,31 @@ OF_CLUSTERS: tuple[AlertRule, ...] = (
         15 * _S,
         Level.CRITICAL,
         "groups of nodes have no primary, so that nobody can use their shards",
+    ),
+    AlertRule(
+        "group_replica_missing",
+        f"(SELECT string_agg({_IN_GROUP}, ', ' ORDER BY group_name, node)"
+        " FROM duckraft.groups, unnest(nodes) AS keeping(node) WHERE NOT list_contains(present_nodes, node)"
+        " AND node NOT IN (SELECT node FROM duckraft.nodes WHERE is_drained)) IS NOT NULL",
+        1 * _MIN,
+        Level.ERROR,
+        "groups of nodes lack replicas: {value}",
+    ),
+    AlertRule(
+        "group_replication_lag",
+        f"(SELECT string_agg({_IN_GROUP}, ', ' ORDER BY group_name, node) FROM duckraft.group_replicas"
+        " WHERE is_present AND lag_s > 10) IS NOT NULL",
+        1 * _MIN,
+        Level.WARNING,
+        "replicas of groups are more than 10 s behind: {value}",
+    ),
+    AlertRule(
+        "group_disk_full",
+        f"(SELECT string_agg({_IN_GROUP}, ', ' ORDER BY group_name, node) FROM duckraft.group_replicas"
+        " WHERE ailments LIKE '%the disk is%' OR ailments LIKE '%no room%') IS NOT NULL",
+        1 * _MIN,
+        Level.ERROR,
+        "there is hardly any room on the disk for {value}",
     ),
     AlertRule(
         "no_replica_in_sync",

@@ -9,11 +9,13 @@ from typing import TYPE_CHECKING
 from ..alerts.rules import Level
 from ..monitoring.metric import Metric, MetricKind, Readings, alone
 from ..transactions.transaction import State
+from .group_replicas import GroupReplica, RecentReplicas
 from .sessions import session_state
 
 if TYPE_CHECKING:
     from .cluster import NodeState, ReplicaState
     from .gateway import Gateway
+    from .groups import GroupState
     from .server import Listener
 
 
@@ -96,9 +98,24 @@ def _of_nodes(figure: Callable[[NodeState], float]) -> Callable[[Gateway], Readi
     return read
 
 
-def _group_primaries(gateway: Gateway) -> Readings:
-    groups = () if gateway.groups is None else gateway.groups.states()
-    return [((group.name,), group.primary is not None) for group in groups]
+def _of_groups(figure: Callable[[GroupState], float]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each group of nodes."""
+
+    def read(gateway: Gateway) -> Readings:
+        groups = () if gateway.groups is None else gateway.groups.states()
+        return [((group.name,), figure(group)) for group in groups]
+
+    return read
+
+
+def _of_group_replicas(figure: Callable[[GroupReplica], float | None]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each replica of a group, where it is known."""
+
+    def read(gateway: Gateway) -> Readings:
+        found = [((one.group, one.node), figure(one)) for one in gateway.shared(RecentReplicas).read()]
+        return [(labels, value) for labels, value in found if value is not None]
+
+    return read
 
 
 def _firing(gateway: Gateway) -> Readings:
@@ -245,7 +262,28 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_group_has_primary",
         MetricKind.GAUGE,
         "1 for a group of nodes that has a primary, else 0.",
-        _group_primaries,
+        _of_groups(lambda group: group.primary is not None),
         ("group",),
+    ),
+    Metric(
+        "duckraft_group_missing_replicas",
+        MetricKind.GAUGE,
+        "Nodes of a group that are not there.",
+        _of_groups(lambda group: len(group.nodes) - len(group.present)),
+        ("group",),
+    ),
+    Metric(
+        "duckraft_group_replica_lag_seconds",
+        MetricKind.GAUGE,
+        "Age of the oldest change that a replica of a group lacks.",
+        _of_group_replicas(lambda replica: replica.lag_s),
+        ("group", "node"),
+    ),
+    Metric(
+        "duckraft_group_replica_health_ratio",
+        MetricKind.GAUGE,
+        "Health of a replica of a group, from 0 to 1; a disk that is nearly full lowers it.",
+        _of_group_replicas(lambda replica: None if replica.health is None else replica.health / 100),
+        ("group", "node"),
     ),
 )

@@ -145,7 +145,7 @@ CATALOG_LISTS = frozenset(
         *("TRANSACTIONS", "LOCKS", "DEADLOCKS", "SESSIONS", "CLIENTS", "STATS", "POOLS", "WORKERS"),
         *("SETTINGS", "CONFIG", "STATE", "VERSION", "LISTS", "USERS", "ROLES", "GRANTS", "AUDIT"),
         *("MEMBERS", "LEADER", "PRIMARY", "REPLICAS", "REPLICATION", "GROUPS", "EVENTS", "CLUSTER"),
-        *("ALERTS", "ALERT_HISTORY"),
+        *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
     }
 )
@@ -166,7 +166,7 @@ OF_THE_MOMENT = frozenset(
         *("transactions", "locks", "deadlocks"),
         *("sessions", "clients", "progress", "stats", "pools", "state", "lists", "audit"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
-        *("alerts", "alert_history"),
+        *("group_replicas", "alerts", "alert_history"),
         *("statements", "statements_window", "slow_queries", "metrics"),
     }
 )

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..catalog.model import LOCAL_NODE
 from ..coordination.cluster_settings import SETTINGS
+from ..gateway.group_replicas import group_replicas
 from ..gateway.machine import ailments_of_machine
 from ..storage import duck
 from ..types import Row
@@ -225,6 +226,22 @@ TABLES = (
             Shown("present_nodes", "VARCHAR[]", "those that are there and have joined it"),
         ),
         _groups,
+    ),
+    SystemTable(
+        "group_replicas",
+        "The replicas of each group that has a primary.",
+        (
+            Shown("group_name", "VARCHAR", "whose it is"),
+            Shown("node", "VARCHAR", "where it is"),
+            Shown("role", "VARCHAR", "as in `replicas`"),
+            Shown("is_present", "BOOLEAN", "as in `replicas`"),
+            Shown("in_sync", "BOOLEAN", "as in `replicas`"),
+            Shown("lag_bytes", "BIGINT", "as in `replicas`"),
+            Shown("lag_s", "DOUBLE", "as in `replicas`"),
+            Shown("health", "INTEGER", "as in `nodes`"),
+            Shown("ailments", "VARCHAR", "as in `nodes`"),
+        ),
+        group_replicas,
     ),
     SystemTable(
         "events",

@@ -68,6 +68,7 @@ class Snapshot:
     tables: Sequence[ShardInfo] = ()
     costly: Sequence[Figures] = ()
     groups: Sequence[Record] = ()
+    group_replicas: Sequence[Record] = ()
     points: Sequence[Point] = ()
 
 
@@ -80,6 +81,7 @@ class Observer:
         self._tables: Sequence[ShardInfo] = ()
         self._costly: Sequence[Figures] = ()
         self._groups: Sequence[Record] = ()
+        self._group_replicas: Sequence[Record] = ()
         self._due_s = float("-inf")
 
     def take(self) -> Snapshot:
@@ -105,6 +107,7 @@ class Observer:
             tables=self._tables,
             costly=self._costly,
             groups=self._groups,
+            group_replicas=self._group_replicas,
             points=self._history.points(),
         )
 
@@ -126,6 +129,7 @@ class Observer:
             key=lambda figures: figures.total_s,
         )
         self._groups = _records(self._database.gateway, "groups")
+        self._group_replicas = _records(self._database.gateway, "group_replicas")
         with suppress(Error):  # A table was dropped meanwhile, or cannot be read: the last answer stays.
             self._tables = self._database.sharding.shards()
         took_s = time.monotonic() - began_s

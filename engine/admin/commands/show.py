@@ -20,7 +20,7 @@ _MONITORED = frozenset(
         *("statistics", "transactions", "locks", "deadlocks"),
         *("sessions", "clients", "progress", "stats", "pools", "audit", "settings"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
-        *("alerts", "alert_history"),
+        *("group_replicas", "alerts", "alert_history"),
         *("statements", "statements_window", "slow_queries", "metrics"),
     }
 )
@@ -46,6 +46,7 @@ _EXAMPLES = {
     "nodes": "SHOW NODES WHERE status <> 'up'",
     "replicas": "SHOW REPLICAS WHERE lag_s > 1 ORDER BY lag_s DESC",
     "groups": "SHOW GROUPS WHERE primary_node IS NULL",
+    "group_replicas": "SHOW GROUP_REPLICAS WHERE NOT in_sync",
     "events": "SHOW EVENTS WHERE event = 'primary' ORDER BY happened_at DESC LIMIT 5",
     "alerts": "SHOW ALERTS WHERE state <> 'ok'",
     "alert_history": "SHOW ALERT_HISTORY WHERE event = 'fired'",

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ..html import Html, element, join
+from ..readiness import MOST_LAG_S
 from ..snapshot import Record, Snapshot
 from .table import table
 
@@ -15,14 +18,24 @@ def nodes(snapshot: Snapshot) -> Html:
         *(_node(node, replicas.get(node["node"]), snapshot.shards, snapshot.node) for node in snapshot.nodes),
         class_="nodes",
     )
-    groups = [(one["group_name"], _members(one), one["primary_node"] or "none") for one in snapshot.groups]
+    groups = [
+        (one["group_name"], _members(one, snapshot.group_replicas), one["primary_node"] or "none")
+        for one in snapshot.groups
+    ]
     return join((cards, table(("Group of nodes", "Nodes", "Primary"), groups, "groups") if groups else None))
 
 
-def _members(group: Record) -> str:
-    return ", ".join(
-        node if node in group["present_nodes"] else f"{node} (not there)" for node in group["nodes"]
-    )
+def _members(group: Record, replicas: Sequence[Record]) -> str:
+    """The nodes of a group, each with what is wrong with it."""
+    troubles = {one["node"]: _trouble(one) for one in replicas if one["group_name"] == group["group_name"]}
+    troubles |= {node: "not there" for node in group["nodes"] if node not in group["present_nodes"]}
+    return ", ".join(f"{node} ({troubles[node]})" if troubles.get(node) else node for node in group["nodes"])
+
+
+def _trouble(replica: Record) -> str:
+    lag_s = replica["lag_s"] or 0.0
+    behind = f"{lag_s:.0f} s behind" if lag_s > MOST_LAG_S else None
+    return "; ".join(filter(None, (behind, replica["ailments"])))
 
 
 def _node(node: Record, replica: Record | None, shards: int, here: str) -> Html:

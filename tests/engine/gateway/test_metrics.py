@@ -39,7 +39,8 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
     unread = {name for name, family in told.items() if not family.samples}
     # There is no server, no directory, no group, and no statement has failed.
     assert unread == {
-        *("duckraft_errors", "duckraft_group_has_primary"),
+        *("duckraft_errors", "duckraft_group_has_primary", "duckraft_group_missing_replicas"),
+        *("duckraft_group_replica_lag_seconds", "duckraft_group_replica_health_ratio"),
         *("duckraft_disk_size_bytes", "duckraft_disk_free_bytes"),
         *("duckraft_open_connections", "duckraft_connections", "duckraft_refused_connections"),
         *("duckraft_received_bytes", "duckraft_sent_bytes"),

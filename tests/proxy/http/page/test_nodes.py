@@ -28,3 +28,15 @@ def test_groups_of_nodes_tell_who_is_missing() -> None:
     shown = str(nodes(Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[], groups=groups)))
     assert "n1, n2 (not there)" in shown
     assert "Group of nodes" not in str(nodes(Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[])))
+
+
+def test_groups_of_nodes_tell_who_is_behind_or_not_well() -> None:
+    names = ["n1", "n2", "n3"]
+    groups = [{"group_name": "east", "nodes": names, "primary_node": "n1", "present_nodes": names}]
+    replicas: list[dict[str, Any]] = [
+        {"group_name": "east", "node": "n2", "lag_s": 12.4, "ailments": "the disk is full"},
+        {"group_name": "east", "node": "n3", "lag_s": 0.2, "ailments": None},
+        {"group_name": "west", "node": "n1", "lag_s": 99.0, "ailments": None},
+    ]
+    snapshot = Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[], groups=groups, group_replicas=replicas)
+    assert ">n1, n2 (12 s behind; the disk is full), n3<" in str(nodes(snapshot))
