@@ -82,10 +82,7 @@ class Replication:
         if group is None:
             cluster_of(self._gateway).repair(node, timeout_s)
             return
-        groups = self._groups()
-        state = next((one for one in groups.states() if one.name.lower() == group.lower()), None)
-        if state is None:
-            raise no_such_group(group)
+        groups, state = self._groups(), self._state_of(group)
         if node == state.primary:
             raise OperationalError(
                 f'node "{node}" is the primary of the group "{state.name}", whose replica the others follow',
@@ -97,11 +94,7 @@ class Replication:
         )
         member = next((name for (name,) in members if node_of_member(name) == node), None)
         if member is None:
-            raise ProgrammingError(
-                f'there is no node "{node}" in the group "{state.name}"',
-                sqlstate="42704",
-                hint="SHOW GROUPS tells who is there.",
-            )
+            raise _not_in_group(node, state.name)
         answer_of(groups, state.name, f"REPAIR REPLICA {quote_identifier(member)}", timeout_s)
 
     def groups(self) -> list[GroupState]:
@@ -145,6 +138,30 @@ class Replication:
         records.place(name, nodes)
         return _complete(groups, name, (), timeout_s)
 
+    def join_group(self, name: str, node: str, *, timeout_s: float = TIMEOUT_S) -> GroupState:
+        """Have one more node keep a group, unless it does. Raises as `place_group`."""
+        return self.place_group(name, list(dict.fromkeys([*self._keepers(name), node])), timeout_s=timeout_s)
+
+    def leave_group(self, name: str, node: str, *, timeout_s: float = TIMEOUT_S) -> GroupState:
+        """Have a node keep a group no longer. Raises as `place_group`: 42704 also for one that does not keep it."""
+        if node not in self._state_of(name).nodes:
+            raise _not_in_group(node, name)
+        return self.place_group(
+            name, [one for one in self._keepers(name) if one != node], timeout_s=timeout_s
+        )
+
+    def _keepers(self, name: str) -> list[str]:
+        """The nodes of a group, without those that were removed from the cluster."""
+        members = {node.name for node in cluster_of(self._gateway).nodes()}
+        return [node for node in self._state_of(name).nodes if node in members]
+
+    def _state_of(self, name: str) -> GroupState:
+        """Raises ProgrammingError (42704)."""
+        state = next((one for one in self.groups() if one.name.lower() == name.lower()), None)
+        if state is None:
+            raise no_such_group(name)
+        return state
+
     def drop_group(self, name: str) -> None:
         """End a group, with all that it has.
 
@@ -183,6 +200,14 @@ def _complete(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float)
             )
         interruption.check()
         time.sleep(_LOOK_S)
+
+
+def _not_in_group(node: str, group: str) -> ProgrammingError:
+    return ProgrammingError(
+        f'there is no node "{node}" in the group "{group}"',
+        sqlstate="42704",
+        hint="SHOW GROUPS tells who is there.",
+    )
 
 
 def _check_nodes(named: Sequence[str], present: Mapping[str, bool]) -> None:

@@ -8,7 +8,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.checksums import Moment
 from duckraft.engine.gateway.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
-from tests.engine.admin.fake_cluster import FakeCluster
+from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.admin.support import sqlstate_of
 
 
@@ -54,3 +54,22 @@ def test_without_a_primary_there_is_nothing_to_compare_with(database: Database, 
     assert sqlstate_of(database.replication.check) == "57P03"
     cluster.members = {name: replace(node, is_primary=False) for name, node in cluster.members.items()}
     assert sqlstate_of(database.replication.check) == "57P03"
+
+
+def test_nodes_join_and_leave_a_group(database: Database, cluster: FakeCluster) -> None:
+    database.gateway.groups = groups = FakeGroups(cluster)
+    replication = database.replication
+    replication.create_group("east", ["n1"])
+    assert (
+        replication.join_group("east", "n2").nodes
+        == replication.join_group("East", "n2").nodes
+        == ("n1", "n2")
+    )
+    assert replication.leave_group("east", "n1").nodes == ("n2",)
+    assert groups.released[-1] == ("east", ("n1",))
+    assert sqlstate_of(lambda: replication.leave_group("east", "n1")) == "42704"
+    assert sqlstate_of(lambda: replication.leave_group("east", "n2")) == "22023"
+    assert sqlstate_of(lambda: replication.join_group("west", "n2")) == "42704"
+    replication.join_group("east", "n3")
+    del cluster.members["n3"]
+    assert replication.join_group("east", "n1").nodes == ("n2", "n1")  # In place of the one that was removed.
