@@ -113,6 +113,10 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         own.fail(error)
         if isinstance(error, IntegrityError) and error.violated is None:
             _tell_violated(context, statement.written, error)
+        if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
+            from .grouped.missing import tell_missing  # Late: few databases have groups.
+
+            tell_missing(context, statement, error)
         if isinstance(error, RecursionError):
             raise ProgrammingError(
                 "the statement nests too deep",
