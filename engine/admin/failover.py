@@ -9,7 +9,6 @@ drained (`duckraft.proxy.node.groups.upkeep`).
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ..errors import OperationalError, ProgrammingError
@@ -20,7 +19,7 @@ from .clustered import cluster_of
 if TYPE_CHECKING:
     from ..gateway.cluster import ClusterEvent, NodeState
     from ..gateway.gateway import Gateway
-    from ..gateway.groups import GroupState
+    from ..gateway.groups import Groups, GroupState
 
 TIMEOUT_S = 60.0
 """How long a change of nodes may take unless the caller says otherwise."""
@@ -75,12 +74,8 @@ class Failover:
     def _to_hand_over(self, node: str) -> list[str]:
         """The groups whose primary a node is, while they have another one that is there and not drained."""
         others = {one.name for one in self.nodes() if one.state == "active"} - {node}
-        return [
-            one.name for one in self._groups() if one.primary == node and others.intersection(one.present)
-        ]
-
-    def _groups(self) -> Sequence[GroupState]:
-        return () if self._gateway.groups is None else self._gateway.groups.states()
+        states = () if self._gateway.groups is None else self._gateway.groups.states()
+        return [one.name for one in states if one.primary == node and others.intersection(one.present)]
 
     def resume(self, node: str) -> None:
         """Have a drained node take part again, or one that waits for it after a failure. Raises as `drain`."""
@@ -91,25 +86,12 @@ class Failover:
 
         Its groups go on with one replica less, until a new node of its name takes its place, or they are given another.
         Raises ProgrammingError (42704) for no such node, OperationalError (55006) for one that is up and not drained,
-        or is the last of a group.
+        or up and needed by a group.
         """
-        cluster = cluster_of(self._gateway)
-        states = self._groups()
-        if alone := [one.name for one in states if one.present == (node,)]:
-            raise OperationalError(
-                f'node "{node}" alone keeps the group {", ".join(alone)}',
-                sqlstate="55006",
-                hint="ALTER REPLICATION GROUP … ON NODES moves it to others.",
-            )
-        groups = self._gateway.groups
-        may_go = any(
-            one.name == node and (one.state == "draining" or not one.is_present) for one in self.nodes()
-        )
-        if groups is not None and may_go:
-            # First, since it may be needed for the majority that lets it go.
-            for state in states:
-                if node in state.nodes and state.primary is not None:
-                    groups.release(state.name, [node])
+        cluster, groups = cluster_of(self._gateway), self._gateway.groups
+        member = next((one for one in cluster.nodes() if one.name == node), None)
+        if groups is not None and member is not None:
+            _leave(groups, member)  # First, since it may be needed for the majority that lets it go.
         cluster.remove(node, timeout_s)
 
     def set_recovery(self, node: str, strategy: str) -> None:
@@ -119,6 +101,35 @@ class Failover:
         is resumed. Raises ProgrammingError (22023) for another one, (42704) for no such node.
         """
         cluster_of(self._gateway).set_recovery(node, _strategy(strategy))
+
+
+def _leave(groups: Groups, node: NodeState) -> None:
+    """Have the groups of a node that may be removed count it no longer. Raises errors.Error."""
+    states = [one for one in groups.states() if node.name in one.nodes]
+    if node.is_present:
+        for state in states:
+            _check_does_without(state, node.name)
+        if node.state != "draining":
+            return  # The cluster refuses it.
+    for state in states:
+        if state.primary is not None:
+            groups.release(state.name, [node.name])
+
+
+def _check_does_without(group: GroupState, node: str) -> None:
+    """Raise OperationalError (55006) unless it is known that another node has what a group keeps."""
+    if group.primary is None:
+        raise OperationalError(
+            f'node "{node}" keeps the group {group.name}, which has no primary, and may need it to get one',
+            sqlstate="55006",
+            hint="Start its other nodes first; SHOW GROUPS tells who is there.",
+        )
+    if not set(group.present) - {node}:
+        raise OperationalError(
+            f'node "{node}" alone keeps the group {group.name}',
+            sqlstate="55006",
+            hint="ALTER REPLICATION GROUP … ON NODES moves it to others.",
+        )
 
 
 def _strategy(text: str) -> str:

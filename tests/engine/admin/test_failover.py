@@ -75,6 +75,16 @@ def test_a_removed_node_leaves_its_groups_but_not_as_their_last(
         database.failover.remove("n3")
 
 
+def test_a_node_that_is_up_stays_while_a_group_of_its_has_no_primary(
+    database: Database, groups: FakeGroups
+) -> None:
+    groups.lost.add("west")
+    database.failover.drain("n2")
+    with pytest.raises(OperationalError, match="west, which has no primary"):
+        database.failover.remove("n2")
+    assert groups.released == []
+
+
 def test_a_node_that_is_down_is_removed_though_a_group_has_no_primary(
     database: Database, cluster: FakeCluster, groups: FakeGroups
 ) -> None:
