@@ -22,10 +22,11 @@ from concurrent.futures import Future
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.errors import Error, OperationalError, ProgrammingError
+from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
 from duckraft.engine.results.result import Result
+from duckraft.engine.running.holding import refusal
 from duckraft.engine.storage.returning import texts
 from duckraft.engine.storage.rows import HANDED_IN, arrow_rows
 from duckraft.engine.types import Column, Parameters
@@ -148,6 +149,11 @@ class NodeSession(RemoteSession):
         """Run one statement there. Raises errors.Error."""
         try:
             return super().execute(sql, parameters, arrow=arrow)
+        except InterfaceError:
+            if not (self.whose and self.closed):
+                raise
+            # Another thread has given it up since it was last used. Nothing was sent.
+            raise refusal(f"{self.whose} cannot be used now: its primary was lost") from None
         except OperationalError as error:
             if self.whose and error.sqlstate == "57P03":
                 error.message = f"{self.whose} cannot be used now: {error.message}"
