@@ -26,11 +26,13 @@ def cut(groups: Sequence[str]) -> Steps[None]:
                 pass
             if (yield from _let_go(ordered)):
                 return
-        except Error:
+        except Error as error:
             with suppress(Error):
                 yield from _let_go(ordered)
-            yield from _roll_back(ordered)
-            raise
+            # A commit that is in the way of a hold may be at a primary that is about to be replaced.
+            if not isinstance(error, LockTimeoutError):
+                yield from _roll_back(ordered)
+                raise
         yield from _roll_back(ordered)
     raise LockTimeoutError(
         f"the groups {', '.join(ordered)} could not be read as of one moment: one of them answers too slowly"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +12,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, SerializationError
 from duckraft.engine.session import Session
+from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
 from tests.engine.running.grouped.in_process import InProcess
 
 GROUPS = ("east", "north", "west")
@@ -30,6 +32,22 @@ def home() -> Iterator[Database]:
         yield database
     for one in groups.values():
         one.close()
+
+
+def test_a_query_outlasts_a_commit_that_is_too_slow_for_a_hold(
+    home: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    hold, calls = CommitHolds.hold, itertools.count()
+
+    def second_fails(holds: CommitHolds, duration_s: float) -> Hold:
+        if next(calls) != 1:
+            return hold(holds, duration_s)
+        with holds.committing():
+            return hold(holds, 0.0)
+
+    monkeypatch.setattr(CommitHolds, "hold", second_fails)
+    assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
+    assert next(calls) == 2 + len(GROUPS)
 
 
 def test_nobody_sees_half_of_a_transaction(home: Database) -> None:
