@@ -32,11 +32,12 @@ class Child:
     """The process, from its start. program: the command that runs it. name: for its logs."""
 
     def __init__(self, program: Sequence[str], name: str, options: NodeOptions) -> None:
-        # A session of its own: Ctrl-C is meant for the node that has started it, which ends it in order.
+        # A process group of its own: Ctrl-C is meant for the node that has started it, which ends it in order. In a
+        # session of its own, Linux would give it as much of a busy machine as all the rest of the node's session.
         theirs, self._pipe = Pipe(duplex=False)
         with theirs:
             self._process = subprocess.Popen(
-                program, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, start_new_session=True
+                program, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, process_group=0
             )
         self._others = options.member.join
         self._send((name, options))
