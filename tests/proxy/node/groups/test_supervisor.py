@@ -53,3 +53,15 @@ def test_a_group_is_founded_once(tmp_path: Path, records: GroupRecords) -> None:
     records.create("g1", ["n1"])
     look(tmp_path, records, records.read())
     assert records.read().groups[0].addresses.keys() == {"n1"}
+
+
+def test_a_new_node_takes_part_only_in_the_groups_that_name_it(tmp_path: Path, records: GroupRecords) -> None:
+    for name, nodes in (("mine", ["n2", "n1"]), ("theirs", ["n2", "n3"])):
+        group = records.create(name, nodes)
+        records.note_founded(group)
+        records.note_address(group, "n2", "127.0.0.1:7")
+    look(tmp_path, records, records.read())
+    assert {group.name: "n1" in group.addresses for group in records.read().groups} == {
+        "mine": True,
+        "theirs": False,
+    }
