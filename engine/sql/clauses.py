@@ -4,7 +4,7 @@
                      | RANGE (k) (VALUES LESS THAN (10), …, MAXVALUE)
                      | DIRECTORY (k) (SHARD 0 VALUES ('a', 'b'), …, DEFAULT SHARD 3)
                      | EVENLY [SHARDS n]
-                     [COLOCATE WITH other] [ON GROUPS (a, b) | ON NODES (n1, n2)]
+                     [COLOCATE WITH other] [ON GROUPS (a, b) | ON NODES (n1, n2) | ON ALL NODES]
     CREATE TABLE t (…) REFERENCE
     … AS SELECT …
 
@@ -50,7 +50,7 @@ class ShardClause:
 
     bounds: per range but a last MAXVALUE one, the tuple of SQL expressions of its upper bound. replication: the mode of
     replication, as the cluster's setting writes it; empty if none is given. groups: those that are the table's shards.
-    nodes: those whose groups are.
+    nodes: those whose groups are. on_all_nodes: whether no groups may be.
     """
 
     kind: str | None = None
@@ -64,6 +64,7 @@ class ShardClause:
     replication: str = ""
     groups: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
+    on_all_nodes: bool = False
     position: int = 1
 
     @property
@@ -322,6 +323,8 @@ class _Parser:
             fields["colocate_with"] = self.qualified_name()
         elif word == "REPLICATION":
             fields["replication"] = self.replication()
+        elif word == "ON" and self.accept("ALL", "NODES"):
+            fields["on_all_nodes"] = True
         elif word == "ON":
             kind = "nodes" if self.accept("NODES") else "groups"
             if kind == "groups":

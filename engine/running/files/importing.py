@@ -1,7 +1,8 @@
 """IMPORT DATABASE: what an export holds, brought into this database, all of it or nothing.
 
 What a DuckDB exported is imported too; its tables are sharded as if CREATE TABLE said nothing about it.
-Promises: an import that fails takes away what it has made, and says which statement of which file it was.
+Promises: an import that fails takes away what it has made, and says which statement of which file it was. Tables that
+were over groups are so again, if there are any. Others go there only from a database without groups or foreign keys.
 Leaves to others: writing exports (`exporting.py`).
 """
 
@@ -24,6 +25,7 @@ from ...sql.declared_types import POSTGRESQL
 from ...sql.insert import CopyParts
 from ...sql.lexer import Kind, Lexeme, significant
 from ...sql.names import folded, object_name
+from ...sql.sequences import draws
 from ...sql.split import StatementText, split_script
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
@@ -65,10 +67,9 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
     schema, load = (_text(context, directory, name) for name in (SCHEMA, LOAD))
     loads = [(statement, loading(statement.text)) for statement in split_script(load).all_statements()]
     keys = _KEY.findall(schema)
+    keys_later = {_place(name_of_target(key) or ("",)) for key in keys}
     with all_or_nothing(context) as made:
-        run_schema(
-            context, _KEY.sub("", schema), made, {_place(name_of_target(key) or ("",)) for key in keys}
-        )
+        run_schema(context, _KEY.sub("", schema), made, keys_later, may_spread=_may_spread(schema))
         # Rows for tables that were there before do not go with what is taken away: they are a transaction.
         tables = {_place(name) for kind, name in made if kind == "TABLE"}
         for statement, parts in loads:
@@ -87,6 +88,13 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
             _run(context, "COMMIT")
         run_all(context, keys)
     return Result((), "IMPORT")
+
+
+def _may_spread(schema: str) -> bool:
+    """Whether a `schema.sql` leaves it to this database where tables go: groups cannot have foreign keys."""
+    if _KEY.search(schema) or any(_GROUPS.search(clause) for clause in _CLAUSE.findall(schema)):
+        return False
+    return not any(lexeme.upper == "REFERENCES" for lexeme in significant(schema))
 
 
 def key_comment(sql: str) -> str:
@@ -117,11 +125,17 @@ def all_or_nothing(context: Context) -> Iterator[Made]:
 
 
 def run_schema(
-    context: Context, schema: str, made: Made, keys_later: Container[tuple[str, str]] = frozenset()
+    context: Context,
+    schema: str,
+    made: Made,
+    keys_later: Container[tuple[str, str]] = frozenset(),
+    *,
+    may_spread: bool = True,
 ) -> None:
     """Make what a `schema.sql` defines; a comment of ours becomes the clause that it holds. Raises errors.Error.
 
-    keys_later: tables that are made without their foreign keys.
+    keys_later: tables that are made without their foreign keys. may_spread: whether those that were not over groups
+    may go there.
     """
     waiting = split_script(schema).all_statements()
     while waiting:
@@ -129,7 +143,7 @@ def run_schema(
         failed: list[tuple[StatementText, Error]] = []
         for statement in waiting:
             try:
-                _define(context, statement, made, keys_later)
+                _define(context, statement, made, keys_later, may_spread=may_spread)
             except Error as error:
                 if error.sqlstate not in _MISSING:
                     raise
@@ -140,11 +154,17 @@ def run_schema(
 
 
 def _define(
-    context: Context, statement: StatementText, made: Made, keys_later: Container[tuple[str, str]]
+    context: Context,
+    statement: StatementText,
+    made: Made,
+    keys_later: Container[tuple[str, str]],
+    *,
+    may_spread: bool,
 ) -> None:
     """Run a statement of a `schema.sql`, and note what it has made."""
     text = _TYPE.sub(rf"{POSTGRESQL}.\1", statement.text)
-    text = _CLAUSE.sub(lambda found: _clause(context, found[1]), text)
+    stays = not may_spread or draws(text)  # Groups do not have the sequences.
+    text = _CLAUSE.sub(lambda found: _clause(context, found[1], stays=stays), text)
     said = Statement(text)
     name = object_name(text, said.object_kind) if said.kind in _MAKING else ()
     if said.kind is StatementKind.CREATE_TABLE and _place(name) in keys_later:
@@ -158,12 +178,15 @@ def _define(
         made.append((said.object_kind, name))
 
 
-def _clause(context: Context, text: str) -> str:
-    """How a table is sharded: over its groups if this database has them, else over those that it has, if any."""
+def _clause(context: Context, text: str, *, stays: bool) -> str:
+    """How a table is sharded: over its groups if this database has them, else over those that it has, if any.
+
+    stays: whether one that had none is to have none here, too.
+    """
     groups = _GROUPS.search(text)
-    if groups is None:
-        return text
     known = () if context.gateway.groups is None else context.gateway.groups.names()
+    if groups is None:
+        return f"{text} ON ALL NODES" if stays and known else text
     named = [one.identifier.lower() for one in significant(groups[1]) if one.text != ","]
     if set(named) <= {name.lower() for name in known}:
         return text

@@ -41,13 +41,16 @@ _LITTLE_BYTES, _LITTLE_MS = 1 << 20, 60_000
 def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     """Those that are the table's shards; none for a table of this database. Raises errors.Error."""
     clause = made.clause
-    if clause.groups and clause.nodes:
+    places = sum(map(bool, (clause.groups, clause.nodes, clause.on_all_nodes)))
+    if places > 1:
         raise ProgrammingError(
-            "a table is ON GROUPS or ON NODES, not both", sqlstate="42601", position=clause.position
+            "a table is ON GROUPS, ON NODES or ON ALL NODES, not several of them",
+            sqlstate="42601",
+            position=clause.position,
         )
     if clause.colocate_with is not None:
-        return _beside(context, clause, clause.colocate_with)
-    if clause.groups or clause.nodes:
+        return _beside(context, clause, clause.colocate_with, is_placed=places > 0)
+    if places:
         return _named(context, clause)
     groups, cluster = context.gateway.groups, context.gateway.cluster
     if made.temporary or clause.kind is None or groups is None or cluster is None:
@@ -64,19 +67,23 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
 
 
 def _named(context: Context, clause: ShardClause) -> tuple[str, ...]:
+    if clause.on_all_nodes:
+        return ()
     return _known(context, clause) if clause.groups else _of_nodes(context, clause)
 
 
-def _beside(context: Context, clause: ShardClause, name: tuple[str, ...]) -> tuple[str, ...]:
-    """The groups of the table of this name, which the clause may name, too."""
+def _beside(
+    context: Context, clause: ShardClause, name: tuple[str, ...], *, is_placed: bool
+) -> tuple[str, ...]:
+    """The groups of the table of this name, which must be those of the clause if that `is_placed`."""
     other = context.gateway.find_grouped(name)
     theirs = () if other is None else tuple(groups_of(other))
     is_there = other is not None or context.gateway.find_table(name) is not None
-    if is_there and (clause.groups or clause.nodes) and set(_named(context, clause)) != set(theirs):
+    if is_there and is_placed and set(_named(context, clause)) != set(theirs):
         raise ProgrammingError(
             f'COLOCATE WITH puts the table where "{name[-1]}" is: on {", ".join(theirs) or "all nodes"}',
             sqlstate="42P17",
-            hint="Leave ON GROUPS or ON NODES out.",
+            hint="Leave the ON clause out.",
             position=clause.position,
         )
     return theirs

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -83,7 +84,7 @@ def test_tables_are_spread_where_a_shard_is_kept_by_some_nodes_only(home: Databa
     assert placed(session, "SHARD BY RANGE (id) ((10), (20), MAXVALUE)") == ("g1", "g2")
     assert placed(session, "SHARD BY RANGE (id) ((10))") == ("g1",)
     assert placed(session, "SHARD BY DIRECTORY (id) (SHARD 0 VALUES (1), DEFAULT SHARD 1)") == ("g1", "g2")
-    assert placed(session, "") == ()
+    assert placed(session, "") == placed(session, "SHARD BY HASH (id) ON ALL NODES") == ()
 
 
 @pytest.fixture
@@ -122,12 +123,39 @@ def test_a_table_goes_where_the_one_is_that_it_is_colocated_with(home: Database,
     assert home.sharding.table("beside").colocated_with == ("away",)
     for clause, sqlstate in (
         ("away ON GROUPS (g2)", "42P17"),
+        ("away ON ALL NODES", "42P17"),
         ("here ON NODES (n1)", "42P17"),
         ("nosuch", "42P01"),
     ):
         with pytest.raises(Error) as caught:
             placed(three, f"COLOCATE WITH {clause}")
         assert caught.value.sqlstate == sqlstate
+
+
+@pytest.mark.parametrize(
+    ("other", "over_groups"),
+    [
+        ("(id BIGINT PRIMARY KEY, m mood, ms mood[])", {"plain", "other"}),
+        ("(id BIGINT PRIMARY KEY DEFAULT nextval('ids'))", {"plain"}),
+        ("(id BIGINT PRIMARY KEY REFERENCES plain (id))", set()),
+        ("(id BIGINT PRIMARY KEY) ON GROUPS (g2)", {"other"}),
+    ],
+)
+def test_an_import_spreads_the_tables_of_a_database_without_groups_that_can_be(
+    three: Session, tmp_path: Path, other: str, over_groups: set[str]
+) -> None:
+    three.execute("CREATE SEQUENCE ids")
+    three.execute("CREATE TYPE mood AS ENUM ('calm')")
+    three.execute("CREATE TABLE plain (id BIGINT PRIMARY KEY)")
+    three.execute(f"CREATE TABLE other {other}")
+    for table in ("plain", "other"):
+        three.execute(f"INSERT INTO {table} (id) VALUES (1)")
+    three.execute(f"EXPORT DATABASE '{tmp_path}/out'")
+    for made in ("TABLE other", "TABLE plain", "SEQUENCE ids", "TYPE mood"):
+        three.execute(f"DROP {made}")
+    three.execute(f"IMPORT DATABASE '{tmp_path}/out'")
+    assert {name for _, name in three.database.gateway.catalog.grouped} == over_groups
+    assert three.execute("SELECT id FROM plain JOIN other USING (id)").fetchall() == [(1,)]
 
 
 def test_a_cluster_of_few_nodes_has_the_table_on_all(home: Database, session: Session) -> None:
@@ -145,6 +173,7 @@ def test_a_cluster_of_few_nodes_has_the_table_on_all(home: Database, session: Se
     [
         ("ON NODES (n1, n7)", "42704"),
         ("ON NODES (n1) ON GROUPS (g1)", "42601"),
+        ("ON ALL NODES ON GROUPS (g1)", "42601"),
         ("ON NODES ()", "42601"),
     ],
 )
