@@ -233,6 +233,7 @@ def _bring_held(context: Context, statement: Statement) -> None:
     """Let DuckDB have the rows that the session's transaction has only noted, if the statement may look."""
     transactions = context.connections.transactions
     if transactions.explicit is not None and statement.kind is not StatementKind.TRANSACTION:
+        transactions.snapshots.catch_up()
         transactions.held.bring()
 
 

@@ -1,4 +1,4 @@
-"""BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, HOLD COMMITS, and what is prepared by name.
+"""BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, HOLD, and what is prepared by name.
 
 Leaves to others: how a statement is written (`sql/transaction.py`), what a transaction sees and how it ends
 (`gateway/connections/transactions.py` and `gateway/connections/preparing.py`), that a transaction in which a statement
@@ -20,6 +20,7 @@ from ..sql.transaction import (
     Commit,
     EndPrepared,
     HoldCommits,
+    HoldSnapshot,
     Modes,
     Prepare,
     Release,
@@ -66,6 +67,8 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
             return _end_prepared(context, name, commits=commits)
         case HoldCommits(duration_ms):
             return _hold_commits(context, duration_ms / 1000)
+        case HoldSnapshot(is_on):
+            return _hold_snapshot(context, is_on=is_on)
 
 
 def _begin(context: Context, modes: Modes) -> Result:
@@ -217,6 +220,7 @@ def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool
     transactions = context.connections.transactions
     if transactions.explicit is not None:
         transactions.check_usable()
+        transactions.snapshots.let_go()
         transactions.keys.set_modes(names, deferred=deferred)
     return Result((), "SET CONSTRAINTS")
 
@@ -260,6 +264,27 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
     names = (
         transactions.shared.prepared.names
     )  # Before it looks: one that ends now is in both rather than in none.
-    transactions.begin(Isolation.REPEATABLE_READ, read_only=transactions.default_read_only)
+    begun = transactions.begin(Isolation.REPEATABLE_READ, read_only=transactions.default_read_only)
+    begun.left_out = frozenset()  # This is its moment, whatever groups there are.
     transactions.snapshots.start_statement()
     return Result((Column("prepared", "VARCHAR"),), "HOLD COMMITS", rows=[(name,) for name in names])
+
+
+def _hold_snapshot(context: Context, *, is_on: bool) -> Result:
+    """HOLD SNAPSHOT: have the queries of the open transaction see what is committed now. Raises errors.Error."""
+    transactions, verb = context.connections.transactions, "HOLD SNAPSHOT"
+    transaction = _open_transaction(context, verb)
+    transactions.check_usable()
+    if not is_on:
+        transactions.snapshots.let_go()
+    elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.binds(transaction):
+        raise ProgrammingError(
+            f"{verb} cannot run in a REPEATABLE READ transaction that has locks",
+            sqlstate="25001",
+            hint="Send it first, or use READ COMMITTED.",
+        )
+    elif transaction.isolation is not Isolation.SERIALIZABLE:  # Its locks keep what it reads as it is.
+        transactions.lock_catalog(reads=True)
+        transactions.held.bring()
+        transactions.snapshots.hold_now(transaction)
+    return Result((), verb)

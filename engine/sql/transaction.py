@@ -1,5 +1,5 @@
 """Statements of transactions, from text to a value: BEGIN, COMMIT, ROLLBACK, SAVEPOINT, RELEASE, SET TRANSACTION and
-CONSTRAINTS, PREPARE TRANSACTION and what ends that, HOLD COMMITS.
+CONSTRAINTS, PREPARE TRANSACTION and what ends that, HOLD COMMITS and SNAPSHOT.
 
 They are written as in PostgreSQL and DuckDB: WORK and TRANSACTION are noise, modes may be separated by commas.
 Promises: what is misspelt is a ProgrammingError at its place.
@@ -110,6 +110,13 @@ class HoldCommits:
     duration_ms: int
 
 
+@dataclass(frozen=True, slots=True)
+class HoldSnapshot:
+    """HOLD SNAPSHOT [OFF]."""
+
+    is_on: bool
+
+
 TransactionStatement = (
     Begin
     | Commit
@@ -123,6 +130,7 @@ TransactionStatement = (
     | Prepare
     | EndPrepared
     | HoldCommits
+    | HoldSnapshot
 )
 
 HOLD_MS_MAX = 1000
@@ -142,7 +150,7 @@ _USAGE = {
     "SAVEPOINT": "SAVEPOINT name",
     "RELEASE": "RELEASE [SAVEPOINT] name",
     "PREPARE": "PREPARE TRANSACTION 'name'",
-    "HOLD": f"HOLD COMMITS FOR n MILLISECONDS, {HOLD_MS_MAX} at most; 0 lets them go",
+    "HOLD": f"HOLD COMMITS FOR n MILLISECONDS, {HOLD_MS_MAX} at most; 0 lets them go. Or HOLD SNAPSHOT [OFF]",
 }
 
 
@@ -192,7 +200,9 @@ def _statement(verb: str, words: Words) -> TransactionStatement:
             raise words.error()
 
 
-def _hold(words: Words) -> HoldCommits:
+def _hold(words: Words) -> HoldCommits | HoldSnapshot:
+    if words.take("SNAPSHOT"):
+        return HoldSnapshot(is_on=not words.take("OFF"))
     words.expect("COMMITS", "FOR")
     number = words.value()
     if not number.isdecimal() or int(number) > HOLD_MS_MAX:

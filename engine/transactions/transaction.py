@@ -56,7 +56,8 @@ class Transaction:
     is_counted: False if another one has to run its statement. is_decided: whether another database has decided that it
     commits, so that nothing holds it. phases: of its commit, each with when it began, in seconds since 1970.
     prepared_shards: those that it has changed, once it is prepared by name. on_committed: called when others see what
-    it has done, before anybody gets its locks.
+    it has done, before anybody gets its locks. left_out: at REPEATABLE READ, once its moment is settled, the groups of
+    nodes that could not be reached then.
     """
 
     id: str
@@ -82,6 +83,7 @@ class Transaction:
     phases: list[tuple[str, float]] = field(default_factory=list)
     prepared_shards: tuple[int, ...] = ()
     on_committed: Callable[[], None] | None = None
+    left_out: frozenset[str] | None = None
 
     @property
     def is_open(self) -> bool:

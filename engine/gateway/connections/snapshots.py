@@ -3,7 +3,8 @@
 DuckDB's transactions see what was committed when they first looked, each shard's file by itself. So that a commit over
 several shards is seen on all of them or on none, connections look at them together, inside the gate of the commits.
 - READ COMMITTED: each statement sees what was committed when it began; a writer on a shard that others have changed
-  since begins anew and makes its changes again, when a statement next looks at that shard.
+  since begins anew and makes its changes again, when a statement next looks at that shard. Between `hold_now` and
+  `let_go` all queries see the same.
 - REPEATABLE READ: all connections take their snapshots together, at the first statement.
 - SERIALIZABLE: as READ COMMITTED, with locks on what is read.
 Queries read on the connection to the gateway; of shards that the transaction has written they must read on its writers.
@@ -13,7 +14,7 @@ Leaves to others: what the transaction writes, and when it ends (`transactions.p
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
@@ -48,7 +49,11 @@ class SessionSnapshots:
         self._reading: duck.Connection | None = None
         """The connection whose snapshot lasts until `end_reading`."""
         self._held: list[duck.Connection] = []
-        """Those whose snapshots last until the transaction ends."""
+        """Those whose snapshots last until the transaction ends, or until `let_go`."""
+        self._behind: list[ShardWriter] = []
+        """Writers that `hold_now` has begun anew, and that lack their changes until `catch_up`."""
+        self.along: duck.Connection | None = None
+        """One that `begin_snapshot` was given, and that is to see the same whenever a snapshot is held."""
         self._commits_seen = -1
 
     @property
@@ -65,14 +70,43 @@ class SessionSnapshots:
         transaction = self._explicit
         if transaction is None:
             return
-        if transaction.isolation is Isolation.REPEATABLE_READ:
+        if self._stands_still(transaction):
             self._hold(transaction)
         else:
             self.refresh(transaction, None, touched)
 
+    def hold_now(self, transaction: Transaction) -> None:
+        """Have the queries that follow see what is committed now, and the transaction's own. Raises errors.Error.
+
+        Commits may be held meanwhile, so what takes long is left to `catch_up`.
+        """
+        self._end_held("COMMIT")
+        if transaction.snapshot is not None:
+            self._shared.snapshots.let_go(transaction.snapshot)
+            transaction.snapshot = None
+        self._hold(transaction)
+
+    def catch_up(self) -> None:
+        """Have writers make their changes again that `hold_now` has begun anew. Raises errors.Error."""
+        if self._behind:
+            behind, self._behind = self._behind, []
+            self._rebuild(behind)
+
+    def let_go(self, *, keeps_changes: bool = True) -> None:
+        """Have statements see anew again, if the transaction's level has them do so. Raises errors.Error.
+
+        keeps_changes: False if the writers are about to begin anew anyway.
+        """
+        transaction = self._explicit
+        if self._held and transaction is not None and transaction.isolation.sees_anew:
+            self._end_held("COMMIT")
+        if keeps_changes:
+            self.catch_up()
+        self._behind.clear()
+
     @property
     def is_held(self) -> bool:
-        """Whether the connection to the gateway stays in one DuckDB transaction until the session's ends."""
+        """Whether the connection to the gateway stays in one DuckDB transaction from one statement to the next."""
         return bool(self._held)
 
     @property
@@ -101,7 +135,7 @@ class SessionSnapshots:
         """
         gate = self._shared.gate
         transaction = self._explicit
-        if transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ:
+        if transaction is not None and self._stands_still(transaction):
             self._hold(transaction)
             run()
             return
@@ -132,7 +166,7 @@ class SessionSnapshots:
     def begin_together(self, numbers: Collection[int]) -> None:
         """Have the gateway's connection see these shards as of one moment, until `end_reading`. Raises errors.Error."""
         transaction = self._explicit
-        if transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ:
+        if transaction is not None and self._stands_still(transaction):
             self._hold(transaction)
             return
         self._shared.show(numbers)
@@ -187,7 +221,7 @@ class SessionSnapshots:
         other shards that every connection is to see. Raises errors.Error.
         """
         transaction = self._explicit
-        if transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ:
+        if transaction is not None and self._stands_still(transaction):
             self._hold(transaction)
             return {number: self._connections.shard(number) for number in numbers}
         made = {number: self._connections.new_shard(number) for number in numbers}
@@ -213,8 +247,10 @@ class SessionSnapshots:
         """
         with suppress(Error):
             self.end_reading(gateway)
+        transaction = self._explicit
+        writing = [] if transaction is None else [one.connection for one in transaction.writers.values()]
         for connection in snapshots.values():
-            if connection not in self._held:
+            if connection not in self._held and connection not in writing:
                 connection.close()
 
     def end_reading(self, of: duck.Connection | None = None, *, must_commit: bool = False) -> None:
@@ -262,9 +298,12 @@ class SessionSnapshots:
             if numbers is not None:
                 self._begin_reading(self._connections.gateway, numbers)
         if stale:
-            own = self._connections.deviating(self._connections.settings_version())
-            for writer in stale:
-                writer.rebuild(own)
+            self._rebuild(stale)
+
+    def _rebuild(self, writers: Sequence[ShardWriter]) -> None:
+        own = self._connections.deviating(self._connections.settings_version())
+        for writer in writers:
+            writer.rebuild(own)
 
     def begin_writer(self, writer: ShardWriter, *, is_certain: bool = False) -> None:
         """Begin a writer's DuckDB transaction. The caller is inside the gate, so that nobody commits meanwhile.
@@ -279,6 +318,10 @@ class SessionSnapshots:
 
     def release(self, verb: str) -> None:
         """End the snapshots of a transaction that has ended."""
+        self._behind.clear()
+        self._end_held(verb)
+
+    def _end_held(self, verb: str) -> None:
         held, self._held = self._held, []
         self.end_reading()
         for connection in held:
@@ -299,18 +342,45 @@ class SessionSnapshots:
         """How many commits there were so far of all that a writer sees: its shard, and the reference tables."""
         return writer.store.commits, self._shared.stores[REFERENCE_SHARD].commits
 
+    def _stands_still(self, transaction: Transaction) -> bool:
+        """Whether all statements see the same moment."""
+        return bool(self._held) or transaction.isolation is Isolation.REPEATABLE_READ
+
     def _hold(self, transaction: Transaction) -> None:
         """Take the snapshots of a transaction that reads everything as of one moment, unless it has them."""
-        if transaction.snapshot is not None:
+        if self._held or transaction.snapshot is not None:
             return
         numbers = sorted(self._shared.stores)
-        connections = [self._connections.shard(number) for number in numbers]
+        unwritten = {
+            number: self._connections.shard(number) for number in numbers if number not in transaction.writers
+        }
         with self._shared.gate.snapshot() as commits:
-            self._held = [self._connections.gateway, *connections]
-            duck.execute(self._connections.gateway, "BEGIN")
-            look(self._connections.gateway, numbers)
-            for number, connection in zip(numbers, connections, strict=True):
-                duck.execute(connection, "BEGIN")
-                self._shared.stores[number].look(connection)
-            transaction.snapshot = commits
-            self._shared.snapshots.hold(commits)
+            self._held = [self._connections.gateway, *unwritten.values()]
+            try:
+                duck.execute(self._connections.gateway, "BEGIN")
+                look(self._connections.gateway, numbers)
+                for number, connection in unwritten.items():
+                    duck.execute(connection, "BEGIN")
+                    self._shared.stores[number].look(connection)
+                self._hold_writers(transaction)
+                if self.along is not None:
+                    duck.execute(self.along, "COMMIT")
+                    duck.execute(self.along, "BEGIN")
+                    look(self.along, numbers)
+            except BaseException:
+                self._end_held("ROLLBACK")
+                raise
+            if transaction.isolation is Isolation.REPEATABLE_READ:
+                transaction.snapshot = commits
+                self._shared.snapshots.hold(commits)
+
+    def _hold_writers(self, transaction: Transaction) -> None:
+        """Have them see what is committed now. The caller is inside the gate."""
+        for writer in transaction.writers.values():
+            if writer.base == self._commits_of(writer):
+                writer.store.look(writer.connection)  # It may have left that for later.
+                continue
+            if writer not in self._behind:
+                self._behind.append(writer)
+            writer.roll_back()
+            self.begin_writer(writer)

@@ -107,6 +107,7 @@ class SessionTransactions:
             self.roll_back()
             return False
         try:
+            self.snapshots.let_go()
             self.held.finish()
             self._finish_checks(transaction)
             self._commit(transaction)
@@ -132,6 +133,7 @@ class SessionTransactions:
         It has its locks, and nothing can be in the way of what it has done: its writers have that as operations.
         """
         transaction = self._open()
+        self.snapshots.let_go()
         self.held.finish(rebuilds=True)
         self._finish_checks(transaction)
         if self.shared.binds(transaction):
@@ -226,6 +228,8 @@ class SessionTransactions:
         if transaction.isolation is Isolation.REPEATABLE_READ:
             self.snapshots.start_statement()  # Its snapshot is as of the statement, not as of the end of the waiting.
         targets = list(targets)
+        if targets:
+            self.snapshots.let_go()
         # Before rows, so that who waits for the keys of a table does not keep others from its rows.
         checks = [check for target in targets for check in target.checks]
         for check in sorted(checks, key=lambda one: (one.parent.key, not one.goes)):
@@ -298,6 +302,7 @@ class SessionTransactions:
         marks = self._savepoints.go_back(name)
         transaction.held.clear()  # They came later.
         self.held.forget()
+        self.snapshots.let_go(keeps_changes=False)
         self.snapshots.end_reading()
         for writer in transaction.writers.values():
             writer.forget_since(marks.get(writer.number, 0))

@@ -93,7 +93,8 @@ def _checked(
     context: Context, transaction: Transaction, plan: Plan, sql: str, parameters: Parameters
 ) -> Plan:
     """The plan, or the user's text as it stands where an error of the plan would end the transaction's snapshot."""
-    if transaction.isolation is not Isolation.REPEATABLE_READ or not plan.fragments():
+    is_held = transaction.isolation is Isolation.REPEATABLE_READ or context.connections.snapshots.is_held
+    if not is_held or not plan.fragments():
         return plan
     with context.binder.given(parameters) as binder:
         if binder.describe(attached_sql(plan)) is not None:

@@ -36,7 +36,9 @@ def spread_of(
         return plan, None, None
     transaction = context.connections.transactions.explicit
     if transaction is not None and (
-        transaction.writers or transaction.isolation is Isolation.REPEATABLE_READ
+        transaction.writers
+        or transaction.isolation is Isolation.REPEATABLE_READ
+        or context.connections.snapshots.is_held
     ):
         return plan, None, "the transaction sees its own moment"
     from ...planner.balancing import deal

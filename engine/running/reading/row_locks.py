@@ -42,6 +42,7 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
     with transactions.changing(statement.text) as transaction:
         transaction.check_may_write("SELECT FOR UPDATE")
         transactions.lock_catalog()
+        transactions.snapshots.let_go()
         work = _Locking(context, query, transaction, locking.sql, parameters)
         columns, rows = work.run()
     return Result(columns, "SELECT", rows=rows[query.dropped :], rowcount=len(rows[query.dropped :]))

@@ -348,3 +348,46 @@ def test_what_the_planner_tries_in_vain_does_not_end_a_repeatable_read(
     session.execute("UPDATE accounts SET balance = 0 WHERE id = 1")
     assert rows(session, sql) == expected
     session.execute("COMMIT")
+
+
+def test_queries_see_a_held_snapshot_until_it_is_let_go_or_rows_are_changed(
+    database: Database, session: Session
+) -> None:
+    other = database.session()
+
+    def set_balance(who: Session, account: int, balance: int) -> None:
+        who.execute("UPDATE accounts SET balance = ? WHERE id = ?", [balance, account])
+
+    session.execute("BEGIN")
+    set_balance(session, 1, 1)
+    for account in (2, 3):
+        set_balance(other, account, 2)
+    session.execute("HOLD SNAPSHOT")
+    for account in (2, 3):
+        set_balance(other, account, 3)
+    assert balances(session) == [1, 2, 2]
+    assert rows(session, "SELECT balance FROM accounts WHERE id = 3") == [(2,)]
+    session.execute("HOLD SNAPSHOT OFF")
+    assert balances(session) == [1, 3, 3]
+    session.execute("HOLD SNAPSHOT")
+    set_balance(other, 2, 4)
+    session.execute("UPDATE accounts SET balance = balance + 1 WHERE id = 2")
+    assert balances(session) == [1, 5, 3]
+    session.execute("INSERT INTO accounts VALUES (4, 4)")
+    set_balance(other, 3, 6)
+    session.execute("HOLD SNAPSHOT")
+    session.execute("COMMIT")
+    assert balances(other) == [1, 5, 6, 4]
+
+
+def test_a_held_snapshot_ends_with_going_back_and_does_not_move_under_locks(session: Session) -> None:
+    for sql in ("BEGIN", "DELETE FROM accounts WHERE id = 1", "SAVEPOINT s", "HOLD SNAPSHOT"):
+        session.execute(sql)
+    assert state_of(session, "SELECT sum(balance), error('no') FROM accounts")
+    session.execute("ROLLBACK TO s")
+    session.execute("COMMIT")
+    assert balances(session) == [100, 100]
+    assert state_of(session, "HOLD SNAPSHOT") == "25P01"
+    session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    session.execute("DELETE FROM accounts")
+    assert state_of(session, "HOLD SNAPSHOT") == "25001"
