@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from .errors import InterfaceError, ProgrammingError
 from .forking import stays_here
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from .admin.sharding import Sharding
     from .admin.transactions import Transactions
     from .catalog.model import Catalog
+    from .gateway.cluster import PrimarySession
     from .planner.cache import PlanCache
     from .running.describing import Descriptions
     from .storage import duck
@@ -45,6 +46,7 @@ class Database:
         self._lock = threading.Lock()
         stays_here(self)
         gateway.open_alerts_session = self._alerts_session
+        gateway.open_session = self._session_beside
         if gateway.catalog.alerts.defined and gateway.transactions.cluster_log is None:
             gateway.alerts.start()  # A node begins when it serves.
 
@@ -173,6 +175,12 @@ class Database:
         session = self.session(Client(owner, "alerts" if owner else EMBEDDED, application="alerts"))
         session.is_counted = False
         return session
+
+    def _session_beside(self, client: Client) -> PrimarySession:
+        """A session that works for another one, and is handed no rows."""
+        session = self.session(client)
+        session.is_counted = False
+        return cast("PrimarySession", session)
 
     def close(self) -> None:
         """Close the sessions, write everything to the shard files, give the directory up. Closing twice is fine."""

@@ -34,7 +34,7 @@ from .home import HOME
 from .instance import open_instance
 from .metrics import DATABASE_METRICS
 from .sequence_blocks import SequenceBlocks
-from .sessions import Sessions
+from .sessions import Client, Sessions
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
 from .versions import ShardVersions, WriteLock
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from ..coordination.store import Store
     from ..transactions.commit_log import ClusterLog
     from .access_control import AccessControl
-    from .cluster import Cluster
+    from .cluster import Cluster, PrimarySession
     from .groups import Groups
     from .permissions import Permissions
     from .server import ServerControl
@@ -93,6 +93,8 @@ class Gateway:
         self.sequences = SequenceBlocks(self)
         self.open_alerts_session: Callable[[str], AskingSession] | None = None
         """Opens a session for a role in which conditions of alerts are looked at; set by whoever has sessions."""
+        self.open_session: Callable[[Client], PrimarySession] | None = None
+        """Opens one more session on this database; set by whoever has sessions."""
         self._alerts: AlertWatch | None = None
         self._alerts_lock = threading.Lock()
         self.has_foreign_functions = False

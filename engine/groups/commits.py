@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from ..errors import Error, SerializationError
-from .steps import Commit, End, Note, Prepare, Refuse, RollBack, Steps, Vote
+from .steps import HOME, Commit, End, Note, Prepare, Refuse, RollBack, Steps, Vote
 
 PREFIX = "duckraft."
 """With which the names begin by which such transactions are prepared."""
@@ -45,7 +45,8 @@ def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ())
 
 
 def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
-    decider, *others = sorted(groups)
+    decider = min(group for group in groups if group != HOME)
+    others = [group for group in sorted(groups) if group != decider]
     name = f"{PREFIX}{transaction}.{decider}"
     try:
         yield Note(decider, name)

@@ -16,6 +16,9 @@ from typing import Any, TypeVar
 
 Answered = TypeVar("Answered")
 
+HOME = ""
+"""What stands for the database that has the catalog. It takes part as a group does, but keeps no decisions."""
+
 
 @dataclass(frozen=True, slots=True)
 class Note:

@@ -14,6 +14,7 @@ from ..gateway.recording import recording
 from ..results.result import Result
 from ..sql import nesting
 from ..sql.classify import StatementKind
+from ..sql.isolation import Isolation
 from ..sql.statement import Statement
 from ..storage import duck
 from ..storage.rows import HANDED_IN
@@ -95,6 +96,7 @@ _HANDLERS: dict[StatementKind, _Handler] = {
 
 _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.CREATE_TABLE, StatementKind.SETTING})
 """Statements besides queries and changes in whose texts DuckDB finds the gateway's views."""
+_SEE_NOTHING = frozenset({StatementKind.TRANSACTION, StatementKind.EMPTY})
 _MANY = 1 << 30
 _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 
@@ -104,13 +106,14 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     own = context.connections.transactions
     try:
         temporary.keep_up(context)
+        _settle_moment(context, statement)
         cluster = context.gateway.cluster
         if cluster is None or _is_for_groups(context, statement):
             result = _run_here(context, statement, parameters)
         else:
             result = _run_in_cluster(context, cluster, statement, parameters)
     except BaseException as error:
-        own.fail(error)
+        _fail(context, error)
         if isinstance(error, IntegrityError) and error.violated is None:
             _tell_violated(context, statement.written, error)
         if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
@@ -128,8 +131,38 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         raise
     transaction = own.explicit
     if result.streaming and transaction is not None:
-        result.on_error = lambda error: own.fail(error) if own.explicit is transaction else None
+        result.on_error = lambda error: _fail(context, error) if own.explicit is transaction else None
     return result
+
+
+def _settle_moment(context: Context, statement: Statement) -> None:
+    """Have a REPEATABLE READ transaction see the groups as of its first statement, whichever tables that names."""
+    transaction, gateway = context.connections.transactions.explicit, context.gateway
+    if (
+        transaction is None
+        or transaction.isolation is not Isolation.REPEATABLE_READ
+        or not transaction.is_open
+    ):
+        return
+    if statement.kind in _SEE_NOTHING or (
+        statement.kind is StatementKind.SETTING and "(" not in statement.text
+    ):
+        return
+    if gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
+        from .grouped.ending import before_statement
+
+        before_statement(context, transaction, statement)
+    else:
+        transaction.left_out = frozenset()
+
+
+def _fail(context: Context, error: BaseException) -> None:
+    """A statement has failed, and with it the transaction that is open."""
+    context.connections.transactions.fail(error)
+    if context.group_sessions is not None:
+        from .grouped.ending import after_failure
+
+        after_failure(context)
 
 
 def _run_in_cluster(

@@ -156,6 +156,7 @@ class ClientState:
             transaction is None
             or not (context.connections.transactions.has_only_read or self._is_untouched(transaction))
             or not (at_primary.transaction is None or at_primary.has_only_read)
+            or (context.group_sessions is not None and context.group_sessions.changed)
         ):
             yield
             return

@@ -13,7 +13,7 @@ from ...storage import duck
 from ...types import quote_identifier, quote_string
 from ..context import Context
 from .importing import all_or_nothing, run_all, run_schema
-from .rows_of_groups import groups_first, one_moment, rows_of
+from .rows_of_groups import one_moment, rows_of
 
 _COMMENTED = {
     "TABLE": ("tables", "[schema_name, table_name]"),
@@ -51,16 +51,18 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
         said = comments(context.gateway, connection)
         context.connections.snapshots.begin_snapshot(connection)
         try:
-            if "SCHEMA" in parts:
-                duck.execute(connection, f"COPY FROM DATABASE {NAME} TO {quote_identifier(target)} (SCHEMA)")
-                duck.execute(connection, f"USE {quote_identifier(target)}")
-                for comment in said:
-                    duck.execute(connection, comment.sql)
-            if "DATA" in parts:
-                with one_moment(context, tables):
-                    for table in groups_first(context, tables):
-                        with rows_of(context, connection, table) as source:
-                            duck.execute(connection, _insert(table, _name(table, target), source))
+            filled = tables if "DATA" in parts else []
+            with one_moment(context, connection, filled):
+                if "SCHEMA" in parts:
+                    duck.execute(
+                        connection, f"COPY FROM DATABASE {NAME} TO {quote_identifier(target)} (SCHEMA)"
+                    )
+                    duck.execute(connection, f"USE {quote_identifier(target)}")
+                    for comment in said:
+                        duck.execute(connection, comment.sql)
+                for table in filled:
+                    with rows_of(context, connection, table) as source:
+                        duck.execute(connection, _insert(table, _name(table, target), source))
         except BaseException:
             duck.execute(connection, "ROLLBACK")
             raise

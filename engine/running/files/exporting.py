@@ -46,7 +46,7 @@ from ...types import Parameters, quote_identifier, quote_string
 from ..context import Context
 from .copying_databases import copy_database
 from .importing import EXACT, EXACT_MARK, LOAD, SCHEMA, import_database, key_comment, type_comment
-from .rows_of_groups import groups_first, one_moment, rows_of
+from .rows_of_groups import one_moment, rows_of
 
 _MARK = re.compile(r"\*(?=/)|/(?=\*)")
 """The first half of what would begin or end a comment."""
@@ -230,8 +230,8 @@ def _write_rows(
     sizes: dict[str, int] = {}
     context.connections.snapshots.begin_snapshot(connection)
     try:
-        with one_moment(context, tables):
-            for table in groups_first(context, tables):
+        with one_moment(context, connection, tables):
+            for table in tables:
                 write(table)
         duck.execute(connection, "COMMIT")
     except BaseException:

@@ -1,6 +1,6 @@
 """The rows of tables over groups, for what reads all tables of this database by DuckDB.
 
-Promises: all of them are as of one moment. Rows pass through this node, which needs no room for them.
+Promises: all tables are as of one moment. Rows pass through this node, which needs no room for them.
 Leaves to others: how groups come to show one moment (`grouped/moments.py`).
 """
 
@@ -21,22 +21,29 @@ from ..context import Context
 
 
 @contextmanager
-def one_moment(context: Context, tables: Iterable[Outlined]) -> Iterator[None]:
-    """While the block lasts, `rows_of` shows groups as they were when it first read one. Raises errors.Error."""
+def one_moment(context: Context, connection: duck.Connection, tables: Iterable[Outlined]) -> Iterator[None]:
+    """While the block lasts, `rows_of` shows all tables as they are now. Raises errors.Error.
+
+    connection: has begun a snapshot, and done nothing in it yet. The caller keeps the definitions as they are.
+    """
     if not any(context.gateway.find_grouped(table.name) for table in tables):
         yield
         return
+    transactions = context.connections.transactions
     context.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").close()
     try:
+        if transactions.explicit is not None:
+            # Whoever has the lock on them waits for the caller.
+            transactions.explicit.keeps_definitions = True
+        transactions.snapshots.along = connection
+        try:
+            context.run("SELECT 1").fetchall()  # The first statement settles the moment.
+        finally:
+            transactions.snapshots.along = None
         yield
     finally:
         with interruption.undisturbed():
             context.run("ROLLBACK").close()
-
-
-def groups_first(context: Context, tables: Iterable[Outlined]) -> list[Outlined]:
-    """In the order that puts the moment of the groups closest to that of the other tables."""
-    return sorted(tables, key=lambda table: context.gateway.find_grouped(table.name) is None)
 
 
 @contextmanager

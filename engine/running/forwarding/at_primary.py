@@ -21,7 +21,7 @@ from ...results.result import Result
 from ...storage import interruption
 from ...storage.returning import texts
 from ...transactions.transaction import Transaction
-from ...types import Parameters, Row
+from ...types import Parameters, Row, quote_identifier
 from ..holding import TURN_S, is_refusal, refusal
 from .repeated_settings import Setting, settings, statement
 
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
     from ...gateway.cluster import Cluster, PrimarySession
+    from ...gateway.sessions import Client
     from ..context import Context
     from .destination import Destinations
 
@@ -45,16 +46,14 @@ class AtPrimary:
     """That of one session, used by its thread, but for `stop` and `give_up`.
 
     failover_timeout_s: how long its statements wait for a primary. transaction: the open one of the session, if its
-    statements run there. has_only_read: whether that has done nothing there but answer queries. has_only_savepoints:
-    whether nothing but these was made there. locks: how many of the
-    session's own it holds there, which no transaction ends.
+    statements run there. has_only_read: whether that has done nothing there but answer queries. locks: how many of
+    the session's own it holds there, which no transaction ends.
     """
 
     def __init__(self) -> None:
         self.failover_timeout_s = 10.0
         self.transaction: Transaction | None = None
         self.has_only_read = True
-        self.has_only_savepoints = True
         self.locks = 0
         self.has_lost_locks = False
         """Whether it had locks on this node, which was the primary, and was not told yet that they are gone."""
@@ -63,6 +62,7 @@ class AtPrimary:
         self._session: PrimarySession | None = None
         self._told: dict[str, Setting] = {}
         self._knows_definitions = False
+        self._is_labelled = False
         self._asked_to_stop_at: float | None = None
 
     @cached_property
@@ -133,13 +133,17 @@ class AtPrimary:
         is_bound = context.connections.transactions.shared.binds(transaction)
         if is_bound or (transaction.has_looked and not transaction.isolation.sees_anew):
             raise transaction_lost()  # It was begun while this node was the primary.
+        if context.gateway.catalog.grouped and not self._is_labelled and self.is_idle:
+            self.close()  # It was opened when there were no tables over groups.
         level = transaction.isolation.value.upper()
         begin = f"BEGIN ISOLATION LEVEL {level} {'READ ONLY' if transaction.read_only else 'READ WRITE'}"
         self.execute(context, cluster, begin, is_harmless=True).close()
         self.transaction, self._knows_definitions = transaction, False
-        self.has_only_read = self.has_only_savepoints = True
+        self.has_only_read = True
         # There it has the definitions, which nobody need keep here.
         transaction.has_looked = transaction.keeps_definitions = True
+        for name in context.connections.transactions.savepoints:
+            self.execute(context, cluster, f"SAVEPOINT {quote_identifier(name)}").close()
 
     def learn_definitions(self, cluster: Cluster) -> None:
         """Return when this node has the definitions that the session's transaction at the primary has.
@@ -165,10 +169,10 @@ class AtPrimary:
             context.connections.on_interrupt.discard(self.stop)
 
     def roll_back(self, context: Context) -> None:
-        """ROLLBACK there. What cannot be reached is rolled back without it."""
-        self.transaction = None
+        """ROLLBACK there, if the transaction is. What cannot be reached is rolled back without it."""
+        transaction, self.transaction = self.transaction, None
         session = self._session
-        if session is None or session.closed:
+        if transaction is None or session is None or session.closed:
             return
         self._asked_to_stop_at = None
         context.connections.on_interrupt.add(self.stop)
@@ -178,12 +182,6 @@ class AtPrimary:
             session.close()
         finally:
             context.connections.on_interrupt.discard(self.stop)
-
-    def leave(self, context: Context) -> bool:
-        """Let the session's transaction go on elsewhere, if it has done nothing there; whether none is there now."""
-        if self.transaction is not None and self.has_only_savepoints:
-            self.roll_back(context)
-        return self.transaction is None
 
     def stop(self) -> None:
         """Stop what runs there. Called by another thread, again and again until it has ended."""
@@ -229,6 +227,9 @@ class AtPrimary:
     def _connected(self, context: Context, cluster: Cluster) -> PrimarySession:
         """A new session there. Raises a refusal if nobody answers: a primary that has died may be known still."""
         client = replace(context.client, node=cluster.node)
+        self._is_labelled = bool(context.gateway.catalog.grouped)
+        if self._is_labelled:
+            client = labelled(context, client)
         try:
             return cluster.open_session(client, min(TURN_S, self.failover_timeout_s))
         except OperationalError as error:
@@ -311,6 +312,18 @@ class _Rows:
             return read()
         except Error as error:
             raise self._judged(error) from None
+
+
+def label(node: str | None, session: str) -> str:
+    """What a session is called on all nodes. node: its own; None where there is no cluster."""
+    return session if node is None else f"{node}/{session}"
+
+
+def labelled(context: Context, client: Client) -> Client:
+    """The client of a session elsewhere, which tells for whom it works: so deadlocks over groups are found."""
+    cluster = context.gateway.cluster
+    name = label(None if cluster is None else cluster.node, context.connections.transactions.session)
+    return replace(client, application=f"{name} {client.application}".strip())
 
 
 def transaction_lost() -> SerializationError:

@@ -38,6 +38,7 @@ from ...sql.statement import Statement
 from ...sql.transaction import (
     Commit,
     EndPrepared,
+    HoldSnapshot,
     Prepare,
     Release,
     Rollback,
@@ -140,6 +141,20 @@ def catch_up(context: Context) -> None:
         held(partial(wait, cluster), time.monotonic() + at_primary.failover_timeout_s, cluster)
 
 
+def wait_for_rows(context: Context) -> None:
+    """Return when this node has the rows that the session must see now. Raises OperationalError (57P03)."""
+    cluster = context.gateway.cluster
+    if cluster is not None:
+        ends_at = time.monotonic() + context.at_primary.failover_timeout_s
+        held(partial(context.reads.wait, cluster), ends_at, cluster)
+
+
+def begin_at_primary(context: Context, cluster: Cluster, transaction: Transaction) -> None:
+    """Have the session's transaction be one at the primary, once there is one. Raises errors.Error."""
+    ends_at = time.monotonic() + context.at_primary.failover_timeout_s
+    held(partial(context.at_primary.begin, context, cluster, transaction), ends_at, cluster)
+
+
 def _find_primary(context: Context, cluster: Cluster) -> None:
     if not cluster.is_primary:
         context.at_primary.open(context, cluster)
@@ -220,7 +235,7 @@ def _run_on_replica(
             statement, parameters = statement.in_words(executed[0]), executed[1]
     transaction = own.explicit
     is_there = transaction is not None and (
-        not transaction.read_only or context.at_primary.transaction is transaction
+        _belongs_there(transaction) or context.at_primary.transaction is transaction
     )
     try:
         place = placed(context, cluster, statement, is_there=is_there)
@@ -241,6 +256,11 @@ def _run_on_replica(
         # What it sees is settled by its first statement.
         context.at_primary.begin(context, cluster, transaction)
     return run_here(context, statement, parameters)
+
+
+def _belongs_there(transaction: Transaction) -> bool:
+    """Whether a transaction needs locks, which keep nobody out but at the primary."""
+    return not transaction.read_only or transaction.isolation is Isolation.SERIALIZABLE
 
 
 def _change(context: Context, cluster: Cluster, statement: Statement, parameters: Parameters) -> Result:
@@ -318,7 +338,6 @@ def _run_there(
     if transaction is not None:
         at_primary.begin(context, cluster, transaction)
         at_primary.has_only_read &= statement.kind in _ONLY_READS
-        at_primary.has_only_savepoints = False
     execute = partial(at_primary.execute, context, cluster)
     is_harmless = statement.kind in _HARMLESS
     sources = sources_of(context, sql) if sources is None else sources
@@ -356,9 +375,15 @@ def _transact(
         return _run_there(context, cluster, statement, None) if ends_prepared else here()
     if isinstance(command, Prepare) and transaction.state is State.ACTIVE and transaction.failure is None:
         return _prepare(context, cluster, statement, transaction)
-    if isinstance(command, Savepoint | SetConstraints) and transaction.is_open and not transaction.read_only:
+    if isinstance(command, HoldSnapshot) and command.is_on:
+        context.reads.wait(cluster)
+    if (
+        isinstance(command, SetConstraints | HoldSnapshot)
+        and transaction.is_open
+        and _belongs_there(transaction)
+    ):
         at_primary.begin(context, cluster, transaction)
-        at_primary.has_only_read = False
+        at_primary.has_only_read &= isinstance(command, HoldSnapshot)
     if at_primary.transaction is not transaction:
         return here()
     match command:
@@ -366,7 +391,7 @@ def _transact(
             return _commit(context, cluster, here)
         case Commit() | Rollback() | Prepare():
             at_primary.roll_back(context)
-        case Savepoint() | Release() | RollbackTo() | SetTransaction() | SetConstraints():
+        case Savepoint() | Release() | RollbackTo() | SetTransaction() | SetConstraints() | HoldSnapshot():
             if not (isinstance(command, RollbackTo) and transaction.is_open):
                 own.check_usable()
             at_primary.execute(context, cluster, statement.text).close()
@@ -393,6 +418,8 @@ def _prepare(context: Context, cluster: Cluster, statement: Statement, transacti
     own, at_primary = context.connections.transactions, context.at_primary
     try:
         if at_primary.transaction is not transaction:
+            if own.shared.binds(transaction):
+                raise transaction_lost()  # It was begun while this node was the primary.
             # It has only read, and on this node: the primary prepares another one like it.
             own.roll_back()
             twin = own.begin(transaction.isolation, read_only=transaction.read_only)

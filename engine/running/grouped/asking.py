@@ -2,7 +2,7 @@
 
     group_decisions    id VARCHAR PRIMARY KEY    a name by which transactions are prepared in other groups
                        is_committed BOOLEAN      false for one that was refused
-                       decided_at TIMESTAMPTZ    it goes when nobody can ask for it any more
+                       decided_at TIMESTAMPTZ    by the group's clock, for whoever looks
 
 Leaves to others: the rules (`groups`), keeping what is prepared (`transactions/prepared.py` of each group).
 """
@@ -10,7 +10,7 @@ Leaves to others: the rules (`groups`), keeping what is prepared (`transactions/
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ...errors import Error, IntegrityError, OperationalError
@@ -42,13 +42,13 @@ HOLD_MS = 500
 """For so long a group lets others wait whose reader does not go on."""
 
 
-def carry_out(sessions: GroupSessions, steps: Steps[Answered]) -> Answered:
-    """Ask what these steps ask, to their end. Raises errors.Error."""
+def carry_out(steps: Steps[Answered], asking: Callable[[Ask], object]) -> Answered:
+    """Ask what these steps ask, to their end. asking: `ask`, or what adds to it. Raises errors.Error."""
     try:
         wanted = next(steps)
         while True:
             try:
-                answer = _ask(sessions, wanted)
+                answer = asking(wanted)
             except Error as error:
                 wanted = steps.throw(error)
             else:
@@ -58,7 +58,8 @@ def carry_out(sessions: GroupSessions, steps: Steps[Answered]) -> Answered:
         return answered
 
 
-def _ask(sessions: GroupSessions, wanted: Ask) -> object:
+def ask(sessions: GroupSessions, wanted: Ask) -> object:
+    """What a group answers. Raises errors.Error."""
     match wanted:
         case Note(group, name):
             sessions.execute(group, _decision(name, is_committed=True)).close()

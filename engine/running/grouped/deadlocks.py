@@ -1,4 +1,4 @@
-"""Deadlocks that lead through several groups, none of which can see the whole circle.
+"""Deadlocks that lead through several groups, or through the database that has the catalog: none sees the whole circle.
 
 Each group tells who waits there for whom. Whoever is behind a session there is told by the name that it gives itself
 (`label`), and only the node that has the youngest of a circle ends it.
@@ -7,6 +7,7 @@ Leaves to others: deadlocks within a group, which it ends itself; calling this n
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -15,13 +16,22 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from ...errors import Error, QueryCanceledError
-from .sessions import groups_of, label, sessions_of
+from ...groups.steps import HOME
+from ..forwarding.at_primary import label
+from .sessions import groups_of, sessions_of
 
 if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
     from ..context import Context
 
 _PATIENCE_S = 1.0
 """Nobody looks for deadlocks on behalf of a statement that has run for less time."""
+_LABEL = re.compile(r"\S+/s\d+(?!\S)")
+_WAITS = (
+    "SELECT one.transaction, session, application, begun_at, blocked_by"
+    " FROM duckraft.transactions AS one JOIN duckraft.sessions USING (session)"
+    " WHERE one.transaction IS NOT NULL AND NOT contains(session, ': ')"  # Those are a group's, as HOME lists them.
+)
 
 
 @dataclass(slots=True)
@@ -37,8 +47,9 @@ class Waiting:
 def end_deadlocks(context: Context) -> int:
     """Have those sessions of this node give way that are the youngest of a circle; how many. Raises errors.Error."""
     gateway, now = context.gateway, time.time()
+    here = None if gateway.cluster is None else gateway.cluster.node
     running = {
-        label(gateway, member.name): member
+        _who(gateway, here, member.name, member.client.application): member
         for member in gateway.sessions.members()
         if member.is_running and member.transaction is not None and now - member.since > _PATIENCE_S
     }
@@ -69,17 +80,17 @@ def end_deadlocks(context: Context) -> int:
 def _waits(context: Context) -> dict[str, Waiting]:
     """By session of any node, what it waits for in any group. One that cannot be reached has no part in it."""
     found: dict[str, Waiting] = {}
-    for group in groups_of(context):
-        query = (
-            "SELECT transaction, application, begun_at, blocked_by FROM duckraft.transactions"
-            " JOIN duckraft.sessions USING (session, transaction)"
-        )
+    for group in (HOME, *groups_of(context)):
         with suppress(Error):
-            rows = sessions_of(context).execute(group, query).fetchall()
+            rows = sessions_of(context).execute(group, _WAITS).fetchall()
+            primary = _primary(context.gateway)
             who = {
-                str(transaction): str(application).split(" ", 1)[0] for transaction, application, *_ in rows
+                str(transaction): _who(context.gateway, primary, session, application or "")
+                if group == HOME
+                else str(application).split(" ", 1)[0]
+                for transaction, session, application, *_ in rows
             }
-            for transaction, _, begun_at, blockers in rows:
+            for transaction, _, _, begun_at, blockers in rows:
                 one = found.setdefault(who[transaction], Waiting(begun_at))
                 one.since = min(one.since, begun_at)
                 for blocker in blockers:
@@ -87,6 +98,17 @@ def _waits(context: Context) -> dict[str, Waiting]:
                         one.transactions.add((transaction, blocker))
                         one.blockers.add(who[blocker])
     return found
+
+
+def _primary(gateway: Gateway) -> str | None:
+    nodes = () if gateway.cluster is None else gateway.cluster.nodes()
+    return next((one.name for one in nodes if one.is_primary), None)
+
+
+def _who(gateway: Gateway, node: str | None, session: str, application: str) -> str:
+    """The label of a session of this database on a node; that of another node's if it works for that one."""
+    given = None if gateway.cluster is None else _LABEL.match(application)
+    return label(node, session) if given is None else given[0]
 
 
 def _victim(waits: Mapping[str, Waiting], start: str) -> str | None:

@@ -1,8 +1,8 @@
-"""As of which moment a statement of a session sees the groups.
+"""As of which moment a statement of a session sees the groups, and with them its own database (`home.py`).
 
 - READ COMMITTED: each query sees one moment, that in which it begins. Once the transaction has changed a group, its
-  queries read where its changes are, and see each group as of a moment of its own.
-- REPEATABLE READ: all groups are seen as of the first statement.
+  queries read where its changes are: there it holds a snapshot, which it takes while other sessions hold the commits.
+- REPEATABLE READ: all are seen as of the first statement.
 - SERIALIZABLE: each group locks what is read, and so keeps others from changing it before the transaction ends.
 Leaves to others: how groups are brought to show one moment (`groups/cuts.py`).
 """
@@ -10,50 +10,126 @@ Leaves to others: how groups are brought to show one moment (`groups/cuts.py`).
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+from functools import partial
 
 from ...errors import Error, SerializationError
 from ...groups.cuts import cut
+from ...groups.steps import HOME, Ask, Hold
 from ...sql.isolation import Isolation
 from ...storage import interruption
 from ...transactions.transaction import Transaction
 from ...types import quote_identifier
 from ..context import Context
-from .asking import carry_out
-from .sessions import GroupSessions, groups_of
+from .asking import ask, carry_out
+from .home import may_lag, transact_at_home
+from .sessions import GroupSessions, groups_of, sessions_of
 
 _TIMEOUT_S = 10.0
 
 
-def reading(context: Context, sessions: GroupSessions, groups: Collection[str]) -> GroupSessions:
-    """The sessions on which a query reads these groups: the given ones, or some that they lend. Raises errors.Error."""
+def reading(
+    context: Context,
+    sessions: GroupSessions,
+    groups: Collection[str],
+    look_at_home: Callable[[], object] | None = None,
+) -> GroupSessions:
+    """The sessions on which a query reads these groups: the given ones, or some that they lend. Raises errors.Error.
+
+    look_at_home: takes a snapshot of the session's own database, which is to be of the same moment.
+    """
+    looks = {} if look_at_home is None else {HOME: look_at_home}
     if has_entered(context, sessions, groups):
+        transaction = context.connections.transactions.explicit
+        if transaction is not None and transaction.isolation.sees_anew:
+            _hold_still(sessions, looks | {one: partial(_hold_snapshot, sessions, one) for one in groups})
         return sessions
     lent = sessions.lend()
     try:
-        _begin(lent, groups)
+        if looks or len(groups) > 1:
+            _Cutting(lent, looks).run(lambda: [*looks, *groups])
+        else:
+            for group in groups:
+                lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
     except BaseException:
         sessions.give_back(lent)
         raise
     return lent
 
 
-def _begin(lent: GroupSessions, groups: Collection[str]) -> None:
-    """Let all groups show one moment to whatever is asked there. What fails over meanwhile is waited for."""
-    if len(groups) < 2:
-        for group in groups:
-            lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
+def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+    """Have a transaction that sees anew take its snapshots at one moment."""
+    if len(looks) < 2:
+        for look in looks.values():
+            look()
         return
-    ends_s = time.monotonic() + _TIMEOUT_S
-    while True:
-        try:
-            carry_out(lent, cut(sorted(groups)))
-        except Error as error:
-            if not error.retryable or time.monotonic() > ends_s:
+    holders = sessions.lend()
+    try:
+        _Cutting(holders, looks).run(lambda: looks)
+    finally:
+        sessions.give_back(holders)
+
+
+def _hold_snapshot(sessions: GroupSessions, group: str) -> None:
+    sessions.still.add(group)
+    sessions.execute(group, "HOLD SNAPSHOT").close()
+
+
+class _Cutting:
+    """Finds one moment. holders: have commits wait, and see it. looks: by group, what has another session see it."""
+
+    def __init__(self, holders: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+        self._holders = holders
+        self._looks = looks
+        self._is_lost = False
+
+    def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
+        """Of what `groups` gives, which is returned. What fails over meanwhile is waited for. Raises errors.Error."""
+        ends_s = time.monotonic() + _TIMEOUT_S
+        while True:
+            found = groups()
+            try:
+                carry_out(cut(sorted(found)), self._ask)
+            except Error as error:
+                if self._is_lost or not error.retryable or time.monotonic() > ends_s:
+                    raise
+                interruption.check()
+            else:
+                self._holders.roll_back([HOME])
+                return found
+
+    def _ask(self, wanted: Ask) -> object:
+        answer = ask(self._holders, wanted)
+        if isinstance(wanted, Hold) and wanted.group in self._looks:
+            try:
+                self._looks[wanted.group]()
+            except Error:
+                self._is_lost = True  # Perhaps with what the transaction has changed: it must not go on.
                 raise
-            interruption.check()
-        else:
-            return
+        return answer
+
+
+def settle_moment(context: Context, transaction: Transaction) -> None:
+    """Have a REPEATABLE READ transaction see all that can be reached as of now. Raises errors.Error.
+
+    It cannot tell what it will read, and nobody can be asked for the past.
+    """
+    sessions, wanted = sessions_of(context), groups_of(context)
+    if not (transaction.read_only and may_lag(context)):
+        wanted.append(HOME)
+    looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
+    seen = _Cutting(sessions, looks).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
+    transaction.left_out = frozenset(wanted).difference(seen)
+
+
+def _is_reachable(sessions: GroupSessions, group: str) -> bool:
+    try:
+        sessions.open(group)
+    except Error as error:
+        if error.sqlstate != "57P03":
+            raise
+        return False
+    return True
 
 
 def has_entered(context: Context, sessions: GroupSessions, groups: Collection[str]) -> bool:
@@ -71,6 +147,9 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
 
 def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
     """Have the session's transaction be open in a group, too. Raises errors.Error."""
+    if group in sessions.still:
+        sessions.still.discard(group)
+        sessions.execute(group, "HOLD SNAPSHOT OFF").close()
     if group in sessions.begun:
         return
     if transaction.isolation is not Isolation.REPEATABLE_READ or transaction.implicit:
@@ -78,25 +157,19 @@ def enter(context: Context, sessions: GroupSessions, transaction: Transaction, g
         for name in context.connections.transactions.savepoints:
             sessions.execute(group, f"SAVEPOINT {quote_identifier(name)}").close()
         return
-    if sessions.begun:
-        raise SerializationError(
-            f"group {quote_identifier(group)} could not be reached when the transaction began",
-            hint="Run the transaction again from its beginning.",
-        )
-    carry_out(sessions, cut(_reachable(context, sessions, group)))
+    if not sessions.begun and not transaction.left_out:
+        # Its moment was settled without groups: by HOLD COMMITS, or before this node knew of any.
+        wanted = groups_of(context)
+        _Cutting(sessions, {}).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
+    if group not in sessions.begun:
+        sessions.open(group)  # It tells more if the group is still away.
+        raise left_out(group)
 
 
-def _reachable(context: Context, sessions: GroupSessions, needed: str) -> list[str]:
-    """All groups that can be reached, so that what comes later finds them as of this moment, too."""
-    found = [needed]
-    sessions.open(needed)
-    for group in groups_of(context):
-        if group != needed:
-            try:
-                sessions.open(group)
-            except Error as error:
-                if error.sqlstate != "57P03":
-                    raise
-            else:
-                found.append(group)
-    return found
+def left_out(group: str) -> SerializationError:
+    """That a REPEATABLE READ transaction has no snapshot of a group, or of HOME."""
+    name = "the primary" if group == HOME else f"group {quote_identifier(group)}"
+    return SerializationError(
+        f"{name} could not be reached when the transaction began",
+        hint="Run the transaction again from its beginning.",
+    )

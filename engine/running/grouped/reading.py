@@ -2,15 +2,15 @@
 
 What else a query reads is read here: tables of this database go to the groups where that moves less, all others meet
 the rows of the groups here.
-Promises: the tables of this database are seen as of one moment.
-Leaves to others: plans (`planning.py`), which moment the groups show (`moments.py`), bringing the parts together
-(`reading/streamed.py`).
+Leaves to others: plans (`planning.py`), which moment the groups show (`moments.py`), what is seen here (`beside.py`),
+bringing the parts together (`reading/streamed.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Generator, Iterable, Sequence
 from contextlib import closing
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import DataError, ProgrammingError
@@ -24,9 +24,10 @@ from ..context import Context
 from ..explaining import check_binds
 from ..reading import streamed
 from . import moments
+from .beside import read_beside
 from .moved_rows import MovedRows
 from .planning import GroupPlan, plan_over
-from .sessions import GroupSessions, not_together
+from .sessions import GroupSessions
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -53,8 +54,6 @@ class GroupReads:
     ) -> dict[int, duck.Connection]:
         """Connections that know the columns of the tables, and no rows. The groups look when they are asked."""
         del moves
-        if self._planned.reads_here:
-            connections.snapshots.begin_together(list(connections.transactions.shared.stores))
         return {number: connections.new_shard(None) for number in numbers}
 
     def text(self, fragment: Fragment, shard: int, moved: Callable[[Move], str] | None = None) -> str:
@@ -119,6 +118,8 @@ def run_query(
     except (ProgrammingError, DataError) as error:
         if planned.plan.tier is Tier.ROUTE:
             raise
+        if context.connections.snapshots.is_held:
+            raise  # The error has ended DuckDB's transaction, in which nothing can be asked any more.
         check_binds(
             context, sql, 0, parameters
         )  # It tells what is wrong, and where, of the text as it was written.
@@ -133,19 +134,29 @@ def run_plan(
 ) -> Result:
     """Run a query by its plan. Raises errors.Error."""
     plan = planned.plan
-    if planned.reads_here:
-        _look_here(context)
     context.execution.plan, context.execution.tier = plan, plan.tier
     if plan.tier is Tier.ROUTE and plan.shard is not None:
         group = planned.group_of(plan.shard)
         moments.has_entered(context, sessions, [group])
         return passed_on(sessions.execute(group, sql, parameters, is_harmless=True))
-    read_by = moments.reading(context, sessions, planned.groups_read())
+    start = partial(_start, context, sessions, planned, parameters)
+    if planned.reads_here:
+        return read_beside(context, sessions, planned.groups_read(), sql, start)
+    return start(moments.reading(context, sessions, planned.groups_read()))
+
+
+def _start(
+    context: Context,
+    sessions: GroupSessions,
+    planned: GroupPlan,
+    parameters: Parameters,
+    read_by: GroupSessions,
+) -> Result:
     reads = GroupReads(read_by, planned, None if read_by is sessions else sessions)
     try:
         return streamed.start(
             context.connections,
-            plan,
+            planned.plan,
             parameters,
             context.collations.has,
             planned.places(),
@@ -155,16 +166,6 @@ def run_plan(
     except BaseException:
         reads.close()
         raise
-
-
-def _look_here(context: Context) -> None:
-    """See to it that this node can read its own tables for a query that reads groups. Raises errors.Error."""
-    transaction, cluster = context.connections.transactions.explicit, context.gateway.cluster
-    has_written = transaction is not None and transaction.has_written
-    if has_written or not context.at_primary.leave(context):
-        raise not_together()
-    if cluster is not None:
-        context.reads.wait(cluster)
 
 
 def passed_on(result: Result) -> Result:

@@ -6,26 +6,23 @@ Promises: a statement that is not understood here is refused; none reads or chan
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 
 from ...catalog.model import GroupedTable
-from ...errors import Error, NotSupportedError, ProgrammingError
+from ...errors import NotSupportedError, ProgrammingError
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.lexer import significant
 from ...sql.statement import Statement
-from ...sql.transaction import Begin, Commit, Release, Rollback, RollbackTo, Savepoint, parse_transaction
-from ...transactions.transaction import State
 from ...types import Parameters
 from ..context import Context
 from ..files.reading_files import reading_files
-from . import altering, changing, committing, inserting, locking, merging, reading, tables
+from . import altering, changing, committing, ending, inserting, locking, merging, reading, tables
 from .explaining import explain
 from .feeding import run_fed
 from .known_inserts import KnownInserts
 from .naming import EXPLAINS, named, target_of
-from .sessions import GroupSessions, not_together, sessions_of
+from .sessions import GroupSessions, sessions_of
 from .views import with_views
 
 _READ_ROWS = frozenset(
@@ -58,17 +55,14 @@ _FED = frozenset({StatementKind.INSERT, StatementKind.CREATE_TABLE, StatementKin
 
 def is_for_groups(context: Context, statement: Statement) -> bool:
     """Whether `run` takes a statement on this node of a cluster, whichever is the primary."""
-    sessions = context.group_sessions
-    is_begun = sessions is not None and bool(sessions.begun)
-    if statement.kind is StatementKind.TRANSACTION or not context.gateway.catalog.grouped:
-        return is_begun
+    if statement.kind is StatementKind.TRANSACTION:
+        return ending.is_about_groups(context, statement)
+    if not context.gateway.catalog.grouped:
+        return False
     if context.gateway.shared(KnownInserts).has(context, statement.text):
         return True
     statement = with_views(context, statement)
-    is_about_rows = statement.kind in _READ_ROWS | _CHANGES | _FED | EXPLAINS
-    return is_about_rows and (
-        bool(named(context, statement)) or (is_begun and _names_others(context, statement))
-    )
+    return statement.kind in _READ_ROWS | _CHANGES | _FED | EXPLAINS and bool(named(context, statement))
 
 
 def run(
@@ -76,12 +70,8 @@ def run(
 ) -> Result | None:
     """Run a statement about tables over groups; None for any other. run_here: runs it as one of this database."""
     if statement.kind is StatementKind.TRANSACTION:
-        sessions = context.group_sessions
-        return (
-            None
-            if sessions is None or not sessions.begun
-            else _transact(context, sessions, statement, run_here)
-        )
+        is_ours = parameters is None and ending.is_about_groups(context, statement)
+        return ending.transact(context, statement) if is_ours else None
     if statement.kind is StatementKind.CREATE_TABLE:
         made = tables.create(context, statement, parameters)
         if made is not None:
@@ -93,9 +83,6 @@ def run(
         statement = with_views(context, statement)
     found = named(context, statement) if known is None else [known[0]]
     if not found:
-        sessions = context.group_sessions
-        if sessions is not None and sessions.begun and _names_others(context, statement):
-            raise not_together()
         return None
     context.connections.transactions.check_usable()
     if statement.kind in _DEFINES:
@@ -106,11 +93,9 @@ def run(
         for group in sorted(set(found[0].groups)):
             sessions.execute(group, statement.text, parameters).close()
         return Result((), significant(statement.text)[0].upper)
-    if statement.kind is StatementKind.COPY_TO:
-        return run_fed(context, statement, parameters)
-    if statement.kind in _FED and target_of(context, statement) is None:
-        if context.connections.transactions.explicit is not None:
-            raise not_together()
+    if statement.kind is StatementKind.COPY_TO or (
+        statement.kind in _FED and target_of(context, statement) is None
+    ):
         return run_fed(context, statement, parameters)
     try:
         if statement.kind is StatementKind.QUERY:
@@ -164,8 +149,6 @@ def _change(
 ) -> Result:
     with context.connections.transactions.changing(statement.text) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
-        if transaction.has_written or not context.at_primary.leave(context):
-            raise not_together()
         result = _changed(context, sessions, statement, parameters, found)
         if transaction.implicit:
             committing.commit_groups(context, sessions, transaction)
@@ -195,48 +178,3 @@ def _changed(
     if statement.kind is StatementKind.ROW_LOCKS:
         return locking.select_locking(context, sessions, found, sql, parameters)
     return changing.change_rows(context, sessions, found, sql, parameters)
-
-
-def _transact(
-    context: Context, sessions: GroupSessions, statement: Statement, run_here: Callable[[], Result]
-) -> Result:
-    """A statement about a transaction that is open in groups, too."""
-    match parse_transaction(statement.text):
-        case Commit():
-            transaction = context.connections.transactions.explicit
-            if transaction is None or transaction.state is not State.ACTIVE:
-                sessions.roll_back()
-                return run_here()
-            if transaction.has_written:
-                sessions.roll_back()
-                with suppress(Error):
-                    context.connections.transactions.roll_back()
-                raise not_together()
-            try:
-                committing.commit_groups(context, sessions, transaction)
-            except BaseException:
-                sessions.roll_back()  # Else the next statement would go on where this one was stopped.
-                with suppress(Error):
-                    context.connections.transactions.roll_back()
-                raise
-            return run_here()
-        case Rollback():
-            sessions.roll_back()
-            return run_here()
-        case Begin():
-            return run_here()  # It says what is wrong.
-        case Savepoint() | Release() | RollbackTo():
-            # A group that has come later has got all savepoints that there were.
-            result = run_here()
-            for group in sorted(sessions.begun):
-                sessions.execute(group, statement.text).close()
-            return result
-        case _:
-            raise NotSupportedError("this does not work in transactions that use tables over groups yet")
-
-
-def _names_others(context: Context, statement: Statement) -> bool:
-    """Whether a statement about rows may be about a table of this database."""
-    words = {lexeme.identifier.lower() for lexeme in significant(statement.text)}
-    is_about_rows = statement.kind in _READ_ROWS | _CHANGES
-    return is_about_rows and not words.isdisjoint(name for _, name in context.gateway.catalog.tables)

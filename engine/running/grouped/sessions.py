@@ -10,22 +10,23 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...errors import Error, NotSupportedError, OperationalError, SerializationError
+from ...groups.steps import HOME
 from ...results.result import Result
 from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier
+from ..forwarding.at_primary import labelled
 from ..forwarding.repeated_settings import Setting, settings, statement
 from ..holding import is_refusal
+from .home import open_beside
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from ...gateway.cluster import PrimarySession
-    from ...gateway.gateway import Gateway
     from ...gateway.groups import Groups
     from ...results.opening import WantsArrow
     from ..context import Context
@@ -38,7 +39,8 @@ _TIMEOUT_S = 10.0
 class GroupSessions:
     """Those of one session. Used by its thread, and by those that read for it, one for each group.
 
-    changed: the groups in which the open transaction has changed something.
+    changed: the groups in which the open transaction has changed something. still: those in which it holds a
+    snapshot for a query.
     """
 
     def __init__(self, context: Context, groups: Groups) -> None:
@@ -48,6 +50,7 @@ class GroupSessions:
         self._told: dict[str, dict[str, Setting]] = {}
         self._begun: set[str] = set()
         self.changed: set[str] = set()
+        self.still: set[str] = set()
         self._is_closed = False
         self._left: dict[str, list[str]] = {}
         """Temporary tables that are to go when the transaction has ended."""
@@ -65,12 +68,12 @@ class GroupSessions:
         if session is not None and session.closed:
             session = None
             self._forget(group)
+        if group == HOME:  # It reads no tables, and needs no settings.
+            session = self._sessions[group] = session or open_beside(self._context, _TIMEOUT_S)
+            return session
         if session is None:
-            client = self._context.client
-            name = label(self._context.gateway, self._context.connections.transactions.session)
-            session = self._sessions[group] = self._groups.open_session(
-                group, replace(client, application=f"{name} {client.application}".strip()), _TIMEOUT_S
-            )
+            client = labelled(self._context, self._context.client)
+            session = self._sessions[group] = self._groups.open_session(group, client, _TIMEOUT_S)
             self._told[group] = {}
         told = self._told[group]
         for name, setting in settings(self._context).items():
@@ -128,6 +131,7 @@ class GroupSessions:
         """End the transaction there by this statement. Raises errors.Error; it is over in any case."""
         self._begun.discard(group)
         self.changed.discard(group)
+        self.still.discard(group)
         session = self._sessions[group]
         try:
             result = session.execute(sql)
@@ -207,12 +211,14 @@ class GroupSessions:
         self._sessions.clear()
         self._begun.clear()
         self.changed.clear()
+        self.still.clear()
 
     def _forget(self, group: str) -> None:
         """The session there is lost. Raises SerializationError if a transaction is with it."""
         del self._sessions[group]
         self._left.pop(group, None)
         self.changed.discard(group)
+        self.still.discard(group)
         if group in self._begun:
             self._begun.discard(group)
             raise _lost(group)
@@ -222,19 +228,6 @@ def _lost(group: str) -> SerializationError:
     return SerializationError(
         f"the transaction was lost in group {quote_identifier(group)}, whose primary has changed",
         hint="Nothing of it was committed. Run it again from its beginning.",
-    )
-
-
-def label(gateway: Gateway, session: str) -> str:
-    """What sessions in groups call the one that they work for, on whichever node it is."""
-    return session if gateway.cluster is None else f"{gateway.cluster.node}/{session}"
-
-
-def not_together() -> NotSupportedError:
-    """What a transaction hears that has changed something in groups, or here, and goes on in the other."""
-    return NotSupportedError(
-        "a transaction that uses tables over groups can use no others",
-        hint="COMMIT it, and use them in the next one.",
     )
 
 

@@ -12,6 +12,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.running.files import rows_of_groups
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
@@ -59,7 +60,7 @@ def behind_each_table(monkeypatch: pytest.MonkeyPatch, do: Callable[[], None]) -
 
 
 @pytest.mark.parametrize("way", ["export", "copy"])
-def test_all_tables_over_groups_are_of_one_moment(
+def test_all_tables_are_of_one_moment(
     source: Session, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
 ) -> None:
     other = source.database.session()
@@ -68,6 +69,20 @@ def test_all_tables_over_groups_are_of_one_moment(
         for sql in ("BEGIN", "UPDATE a SET v = v - 1", "UPDATE b SET v = v + 1", "COMMIT"):
             other.execute(sql)
 
+    def late(snapshots: SessionSnapshots, connection: duckdb.DuckDBPyConnection) -> None:
+        begin_snapshot(snapshots, connection)
+        for sql in ("BEGIN", "UPDATE a SET v = v + 1", "UPDATE here SET v = v - 1", "COMMIT"):
+            other.execute(sql)
+
+    begin_snapshot = SessionSnapshots.begin_snapshot
+    source.execute("UPDATE a SET v = 9")
+    source.execute("UPDATE here SET v = 11")
+    other.execute(
+        "BEGIN"
+    )  # The first to be prepared here changes the catalog, which the export keeps as it is.
+    other.execute("PREPARE TRANSACTION 'first'")
+    other.execute("ROLLBACK PREPARED 'first'")
+    monkeypatch.setattr(SessionSnapshots, "begin_snapshot", late)
     behind_each_table(monkeypatch, transfer)
     file = tmp_path / "copy.duckdb"
     if way == "copy":

@@ -165,8 +165,8 @@ def test_savepoints_levels_and_chains_go_along(node: Node, replica: Session) -> 
     replica.execute("BEGIN")
     replica.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
     replica.execute("SAVEPOINT a")
-    assert node.sent == ["BEGIN ISOLATION LEVEL SERIALIZABLE READ WRITE", "SAVEPOINT a"]
     replica.execute("INSERT INTO t VALUES (4, 'd')")
+    assert node.sent[:2] == ["BEGIN ISOLATION LEVEL SERIALIZABLE READ WRITE", "SAVEPOINT a"]
     assert error_of(replica, "INSERT INTO t VALUES (4, 'again')").sqlstate == "23505"
     replica.execute("ROLLBACK TO a")
     replica.execute("INSERT INTO t VALUES (5, 'e')")
@@ -187,6 +187,15 @@ def test_a_read_only_transaction_stays_here(node: Node, replica: Session) -> Non
     replica.execute("SET default_transaction_read_only = on")
     assert error_of(replica, "DELETE FROM t").sqlstate == "25006"
     assert "DELETE FROM t" in node.sent  # The setting has gone along.
+
+
+def test_a_serializable_transaction_has_its_locks_at_the_primary_though_it_only_reads(
+    node: Node, replica: Session
+) -> None:
+    replica.execute("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
+    assert rows(replica, COUNT) == [(3,)]
+    assert at_primary(node, "SELECT DISTINCT mode FROM duckraft.locks WHERE kind = 'rows'") == [("SHARED",)]
+    assert error_of(replica, "DELETE FROM t").sqlstate == "25006"
 
 
 def test_settings_go_along(node: Node, replica: Session) -> None:

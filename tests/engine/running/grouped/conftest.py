@@ -10,6 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
+from tests.engine.running.grouped import bank as banks
 from tests.engine.running.grouped.in_process import InProcess
 
 COLUMNS = "(id BIGINT PRIMARY KEY, v INTEGER, s VARCHAR, d DECIMAL(10, 2), ts TIMESTAMP DEFAULT '2026-01-01')"
@@ -46,3 +47,9 @@ def plain() -> duckdb.DuckDBPyConnection:
     connection.execute(f"CREATE TABLE t {COLUMNS}")
     connection.execute(FILL)
     return connection
+
+
+@pytest.fixture
+def bank() -> Iterator[Database]:
+    with banks.bank() as database:
+        yield database

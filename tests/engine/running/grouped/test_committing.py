@@ -14,7 +14,7 @@ from duckraft.engine.errors import (
     QueryCanceledError,
     SerializationError,
 )
-from duckraft.engine.running.grouped.committing import settle_group
+from duckraft.engine.running.grouped.committing import forget_decisions, settle_group
 from duckraft.engine.running.grouped.sessions import GroupSessions, sessions_of
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
@@ -170,3 +170,15 @@ def test_serializable_fails_if_a_group_that_it_has_only_read_has_another_primary
     west.gateway.cluster = None
     assert not session.in_transaction
     assert count(session) == 0
+
+
+def test_decisions_are_forgotten_when_they_were_seen_before_whatever_clocks_say(home: Database) -> None:
+    session, east = home.session(), home.gateway.groups.databases["east"].session()
+    session.execute("INSERT INTO t SELECT * FROM range(100)")
+    known = forget_decisions(sessions_of(session.context), GROUPS, {})
+    session.execute("DELETE FROM t")
+    east.execute("UPDATE group_decisions SET decided_at = '2000-01-01'")
+    left = forget_decisions(sessions_of(session.context), GROUPS, known)
+    assert len(known["east"]) == len(left["east"]) == 1
+    assert {name for (name,) in east.execute("SELECT id FROM group_decisions").fetchall()} == left["east"]
+    assert left["east"] != known["east"]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 
 import pytest
@@ -11,6 +11,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.running.grouped.deadlocks import end_deadlocks
+from tests.engine.running.grouped.bank import add, balances
 from tests.engine.running.grouped.in_process import InProcess
 
 GROUPS = ("east", "north", "west")
@@ -54,3 +55,17 @@ def test_the_youngest_of_a_circle_gives_way(count: int) -> None:
                 ended += end_deadlocks(session.context)
             assert [one.result(WAIT_S) for one in running] == [""] * (count - 1) + ["40P01"]
             assert ended == 1
+
+
+def test_a_circle_through_a_table_that_is_not_over_groups_is_found(bank: Database) -> None:
+    older, younger, watching = bank.session(), bank.session(), bank.session()
+    for session, place in ((older, "till"), (younger, "e")):
+        session.execute("BEGIN")
+        add(session, place, 1)
+    with ThreadPoolExecutor() as pool:
+        goes_on, gives_way = pool.submit(add, older, "e", 2), pool.submit(add, younger, "till", 2)
+        while wait([goes_on], 0.2).not_done:
+            end_deadlocks(watching.context)
+        assert gives_way.exception(WAIT_S).sqlstate == "40P01"
+    older.execute("COMMIT")
+    assert balances(older) == (101, 102, 100)

@@ -7,7 +7,6 @@ from pathlib import Path
 import duckdb
 import pytest
 
-from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.session import Session
 
 ALL = "SELECT * FROM t ORDER BY ALL"
@@ -52,8 +51,10 @@ def test_files_get_them(
     assert result.tag == f"COPY {len(expected)}"
 
 
-def test_a_transaction_that_would_change_both_is_refused(session: Session) -> None:
+def test_a_transaction_fills_a_table_here_with_what_it_has_changed_in_groups(session: Session) -> None:
     session.execute("CREATE TABLE here (a BIGINT)")
     session.execute("BEGIN")
-    with pytest.raises(NotSupportedError):
-        session.execute("INSERT INTO here SELECT id FROM t")
+    session.execute("DELETE FROM t WHERE id >= 3")
+    session.execute("INSERT INTO here SELECT id FROM t")
+    session.execute("COMMIT")
+    assert session.execute("FROM here ORDER BY a").fetchall() == [(0,), (1,), (2,)]

@@ -13,6 +13,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, SerializationError
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
+from tests.engine.running.grouped.bank import add, once_let_go, transfer
 from tests.engine.running.grouped.in_process import InProcess
 
 GROUPS = ("east", "north", "west")
@@ -119,3 +120,22 @@ def test_read_committed_sees_what_others_have_committed_and_its_own(home: Databa
     assert total(session) == 100 * (ACCOUNTS - 3)
     session.execute("ROLLBACK")
     assert total(session) == 100 * (ACCOUNTS - 2)
+
+
+def test_read_committed_sees_one_moment_also_when_it_has_changed_groups(
+    bank: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    session, other = bank.session(), bank.session()
+    found = "SELECT balance FROM accounts ORDER BY id"
+    session.execute("BEGIN")
+    session.execute("INSERT INTO accounts VALUES ('e2', 3, 1)")
+    session.execute("INSERT INTO accounts VALUES ('w2', 4, 1)")
+    transfer(other, "e", "w")
+    once_let_go(monkeypatch, lambda: transfer(other, "e", "w"))
+    assert session.execute(found).fetchall() == [(90,), (110,), (1,), (1,)]
+    assert session.execute("SELECT balance FROM accounts WHERE place = 'e'").fetchall() == [(80,)]
+    add(session, "w", 1)
+    assert session.execute(found).fetchall() == [(80,), (121,), (1,), (1,)]
+    transfer(other, "till", "e")
+    session.execute("COMMIT")
+    assert other.execute(found).fetchall() == [(90,), (121,), (1,), (1,)]

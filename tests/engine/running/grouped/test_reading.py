@@ -210,18 +210,6 @@ def test_other_tables_are_read_here(joined: Both, tmp_path: Path) -> None:
     assert joined.session.execute(sizes).fetchall() == [(200,)]
 
 
-def test_what_a_transaction_has_written_here_is_not_read_with_groups(both: Both) -> None:
-    both.create("home", "(k BIGINT)", "SHARD BY HASH (k)")
-    both.session.execute("BEGIN")
-    both.check("SELECT count(*) FROM t, home")
-    both.session.execute("ROLLBACK")
-    both.session.execute("BEGIN")
-    both.session.execute("INSERT INTO home VALUES (1)")
-    with pytest.raises(NotSupportedError, match="no others"):
-        both.session.execute("SELECT count(*) FROM t, home")
-    both.session.execute("ROLLBACK")
-
-
 def test_random_queries_give_what_duckdb_gives() -> None:
     with opened("east", "west", "north") as both:
         fill(both)

@@ -1,0 +1,111 @@
+"""Transactions that use tables over groups and others, from a node that is not the primary."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+from duckraft.engine.errors import Error
+from duckraft.proxy.client import connect_remote
+from duckraft.proxy.client.session import RemoteSession
+
+from .processes import PATIENCE_S, Cluster, Node
+
+BOTH = "SELECT cash, balance FROM till JOIN accounts USING (id)"
+PAY, GET = "UPDATE till SET cash = cash - 1", "UPDATE accounts SET balance = balance + 1"
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Three nodes, of which one keeps a group."""
+    with Cluster(tmp_path_factory.mktemp("cluster")) as cluster:
+        cluster["n1"].ask("CREATE TABLE till (id INTEGER PRIMARY KEY, cash HUGEINT) SHARDS 2")
+        cluster["n1"].ask("INSERT INTO till VALUES (1, 0)")
+        cluster["n1"].ask("CREATE REPLICATION GROUP g1 ON NODES (n3)")
+        cluster["n1"].ask("CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER) ON GROUPS (g1)")
+        cluster["n1"].ask("INSERT INTO accounts VALUES (1, 0)")
+        yield cluster
+        assert cluster.bugs() == []
+
+
+@pytest.fixture
+def cluster(nodes: Cluster) -> Cluster:
+    """Both have nothing."""
+    nodes["n1"].ask("UPDATE till SET cash = 0")
+    nodes["n1"].ask("UPDATE accounts SET balance = 0")
+    return nodes
+
+
+def roles(cluster: Cluster) -> tuple[Node, Node]:
+    """The primary, and another node."""
+    ((primary,),) = cluster["n1"].ask("SELECT node FROM duckraft.nodes WHERE role = 'primary'")
+    return cluster[primary], next(node for name, node in cluster.nodes.items() if name != primary)
+
+
+@contextmanager
+def begun(node: Node, level: str = "READ COMMITTED") -> Iterator[RemoteSession]:
+    with connect_remote(node.place.url_for(PATIENCE_S)) as database, database.session() as session:
+        session.execute(f"BEGIN ISOLATION LEVEL {level}")
+        yield session
+
+
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+def test_any_node_changes_both_kinds_as_one(cluster: Cluster, level: str) -> None:
+    for count, node in enumerate(roles(cluster)):
+        for end in ("ROLLBACK", "COMMIT"):
+            with begun(node, level) as session:
+                assert session.execute(BOTH).fetchall() == [(-count, count)]
+                session.execute(GET)
+                session.execute(PAY)
+                assert session.execute(BOTH).fetchall() == [(-count - 1, count + 1)]
+                assert node.ask(BOTH) == [(-count, count)]
+                assert session.execute(end).tag == end
+    assert cluster["n3"].ask(BOTH) == [(-2, 2)]
+
+
+def test_savepoints_and_snapshots_hold_at_the_primary(cluster: Cluster) -> None:
+    _, node = roles(cluster)
+    with begun(node) as session, begun(node, "REPEATABLE READ") as before:
+        before.execute("FROM accounts").fetchall()
+        session.execute(GET)
+        session.execute("SAVEPOINT s")
+        session.execute(PAY)
+        session.execute(GET)
+        with pytest.raises(Error, match="no way"):
+            session.execute("SELECT error('no way') FROM till, accounts").fetchall()
+        session.execute("ROLLBACK TO s")
+        session.execute(PAY)
+        assert session.execute(BOTH).fetchall() == [(-1, 1)]
+        session.execute("COMMIT")
+        assert before.execute("SELECT cash FROM till").fetchall() == [(0,)]
+        assert before.execute(BOTH).fetchall() == [(0, 0)]
+    assert node.ask(BOTH) == [(-1, 1)]
+
+
+def test_a_deadlock_through_the_primary_is_ended(cluster: Cluster) -> None:
+    primary, node = roles(cluster)
+    with begun(primary) as older, begun(node) as younger, ThreadPoolExecutor() as pool:
+        older.execute(GET)
+        younger.execute(PAY)
+        waiting = pool.submit(older.execute, PAY)
+        with pytest.raises(Error) as caught:
+            younger.execute(GET)
+        assert caught.value.sqlstate == "40P01"
+        waiting.result(PATIENCE_S)
+        older.execute("COMMIT")
+    assert node.ask(BOTH) == [(-1, 1)]
+
+
+def test_nothing_is_committed_when_the_primary_has_changed(cluster: Cluster) -> None:
+    primary, node = roles(cluster)
+    with begun(node) as session:
+        session.execute(PAY)
+        session.execute(GET)
+        primary.ask(f"FAILOVER TO {node.name}")
+        with pytest.raises(Error) as caught:
+            session.execute("COMMIT")
+        assert caught.value.sqlstate == "40001"
+    assert node.ask(BOTH) == [(0, 0)]
