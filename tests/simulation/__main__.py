@@ -69,7 +69,7 @@ _add(
 )
 _add(
     "groups",
-    "Commits and reads over groups of nodes, with failovers, lost answers and coordinators that go away.",
+    "Commits and reads over groups of nodes, with failovers, lost answers, bad clocks and coordinators that go away.",
     groups.Simulation,
     groups.Bug,
 )

@@ -2,7 +2,7 @@
 
 A group does what it is asked in one step, may make the asker wait, and its primary may be lost: then open transactions
 and holds are gone, and what is committed or prepared is not. One that is cut off goes on for those who are with it.
-Answers get lost; coordinators go away at any point.
+Answers get lost; coordinators go away at any point. The clock of each group jumps, forth and back.
 
 What must hold (anything else raises Violation):
 - a reader sees each transaction in all groups that it reads or in none;
@@ -29,6 +29,7 @@ from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
 from duckraft.engine.groups.commits import commit, settle
 from duckraft.engine.groups.cuts import cut
 from duckraft.engine.groups.steps import (
+    HOME,
     Commit,
     End,
     Hold,
@@ -44,20 +45,22 @@ from duckraft.engine.groups.steps import (
 
 from .events import Events, Violation
 
-GROUPS = ("a", "b", "c")
+GROUPS = (HOME, "b", "c")
 KEYS = 3
 """Rows of each group."""
 
 CLIENTS = 6
-ENDS_S, SETTLED_S = 10.0, 30.0
+ENDS_S, SETTLED_S = 10.0, 50.0
 """Until then things go wrong; until then all that is left must be settled."""
 
 HOLD_S = 0.5
 LOCK_TIMEOUT_S = 2.0
 RETRY_S = 0.02
 STALL_S = 0.8
-KEPT_S = 6.0
-"""For so long a decision is kept at least."""
+FORGETS_S = 6.0
+"""So long it takes from one look for decisions that can be forgotten to the next."""
+JUMP_S = 15.0
+"""By so much a clock is wrong at most."""
 
 
 class Bug(Enum):
@@ -78,11 +81,15 @@ class Bug(Enum):
     REFUSED_BY_WORD = auto()
     """A refused transaction is rolled back, and nothing keeps its coordinator from deciding."""
     FORGOTTEN_EARLY = auto()
-    """A decision is forgotten as soon as it is old, even if somebody is still prepared by it."""
+    """A decision is forgotten as soon as it is seen, even if somebody is still prepared by it."""
     READERS_NOT_ASKED = auto()
     """A transaction commits whatever has become of it in groups that it has only read."""
     DEPOSED_VOTES = auto()
     """A primary that has not heard of the next one says that the locks are there."""
+    HOLD_BY_CLOCK = auto()
+    """A hold counts as whole if its time is not over, by a clock that may have gone back."""
+    FORGOTTEN_BY_CLOCK = auto()
+    """A decision is forgotten when it is old by the time that was noted with it, by a clock that may have gone back."""
 
 
 class GoneError(Exception):
@@ -138,7 +145,8 @@ class Open:
 @dataclass(slots=True)
 class Group:
     """shown: what is committed, in order. versions: of each row, who has made them. holds: until when, by asker;
-    those that a commit has overtaken are gone. deposed: askers whose transaction an earlier primary has still."""
+    those that a commit has overtaken are gone. deposed: askers whose transaction an earlier primary has still.
+    All times are by its clock, which is ahead by `ahead_s`."""
 
     shown: list[Change] = field(default_factory=list)
     versions: list[list[Change]] = field(default_factory=lambda: [[] for _ in range(KEYS)])
@@ -149,6 +157,8 @@ class Group:
     decisions: dict[str, tuple[bool, float]] = field(default_factory=dict)
     holds: dict[int, float] = field(default_factory=dict)
     deposed: set[int] = field(default_factory=set)
+    overtaken: dict[int, float] = field(default_factory=dict)
+    ahead_s: float = 0.0
 
     def is_locked(self, key: int, asker: int, *, shares: bool = False) -> bool:
         """Whether another transaction has a row. shares: those that only read it are not in the way."""
@@ -188,6 +198,9 @@ class Simulation:
             self._events.after(self._events.rng.random(), self._live)
         self._events.after(1.0, self._settle)
         self._events.after(1.0, self._lose_primary)
+        self._events.after(1.0, partial(self._forget_decisions, set()))
+        if self._events.chance(0.5):
+            self._events.after(1.0, self._jump)
         self._events.run(SETTLED_S)
         if any(group.prepared for group in self._groups.values()):
             raise Violation("a transaction stays prepared for ever")
@@ -241,20 +254,34 @@ class Simulation:
         self.counts["read"] += 1
 
     def _settle(self) -> None:
-        """What was prepared long ago is settled, and old decisions are forgotten."""
-        now_s = self._events.now_s
-        prepared = {name for group in self._groups.values() for name in group.prepared}
+        """What seems to have been prepared long ago is settled."""
         for place, group in self._groups.items():
-            for name, since_s in group.prepared_s.items():
-                if name in group.prepared and now_s - since_s > 1.0:
+            for name in group.prepared:
+                if self._clock_s(group) - group.prepared_s[name] > 1.0:
                     self.counts["settled"] += 1
                     self._start(settle(place, name), lambda: None)
-            for name, (_, decided_s) in list(group.decisions.items()):
-                is_asked_for = name in prepared and self._bug is not Bug.FORGOTTEN_EARLY
-                kept_s = 0.0 if self._bug is Bug.FORGOTTEN_EARLY else KEPT_S
-                if now_s - decided_s > kept_s and not is_asked_for:
-                    del group.decisions[name]
         self._events.after(0.5, self._settle)
+
+    def _forget_decisions(self, known: set[str]) -> None:
+        """Forget those that nobody is prepared by. known: those that were there at the last look."""
+        prepared = {name for group in self._groups.values() for name in group.prepared}
+        for group in self._groups.values():
+            for name, (_, decided_s) in list(group.decisions.items()):
+                is_old = name in known
+                if self._bug is Bug.FORGOTTEN_BY_CLOCK:
+                    is_old = self._clock_s(group) - decided_s > FORGETS_S
+                if self._bug is Bug.FORGOTTEN_EARLY or (is_old and name not in prepared):
+                    del group.decisions[name]
+        left = {name for group in self._groups.values() for name in group.decisions}
+        is_hasty = self._bug in (Bug.FORGOTTEN_EARLY, Bug.FORGOTTEN_BY_CLOCK)  # These need not wait.
+        self._events.after(0.1 if is_hasty else FORGETS_S, partial(self._forget_decisions, left))
+
+    def _jump(self) -> None:
+        rng, group = self._events.rng, self._groups[self._events.rng.choice(GROUPS)]
+        if self._events.now_s < ENDS_S:
+            group.ahead_s = rng.choice((0.0, rng.uniform(-JUMP_S, JUMP_S)))
+            self.counts["clock jumped"] += 1
+            self._events.after(rng.expovariate(30.0), self._jump)
 
     def _lose_primary(self) -> None:
         if self._events.now_s > ENDS_S:
@@ -331,7 +358,8 @@ class Simulation:
 
     def _answer(self, asker: int, wanted: Any) -> Any:
         """What a group answers; _WAIT if the asker has to wait."""
-        group, now_s = self._groups[wanted.group], self._events.now_s
+        group = self._groups[wanted.group]
+        now_s = self._clock_s(group)
         match wanted:
             case Write(_, change, key):
                 if group.is_locked(key, asker):
@@ -347,6 +375,8 @@ class Simulation:
                     self._find(group, asker)
                     del group.open[asker]
             case Note(_, name):
+                if wanted.group == HOME:
+                    raise Violation("the database with the catalog is to keep a decision")
                 if self._find(group, asker).note != name:
                     if self._is_noted(group, name, asker):
                         return _WAIT
@@ -386,6 +416,8 @@ class Simulation:
                 group.open[asker] = Open(shown=tuple(group.shown))
                 return [] if self._bug is Bug.PREPARED_IGNORED else list(group.prepared)
             case LetGo():
+                if self._bug is Bug.HOLD_BY_CLOCK and group.overtaken.pop(asker, -math.inf) > now_s:
+                    return True
                 return group.holds.pop(asker, None) is not None or self._bug is Bug.EXPIRY_UNNOTICED
             case Read():
                 return self._find(group, asker).shown
@@ -395,10 +427,14 @@ class Simulation:
         """Whether a commit has to wait for those who hold; if their time is over, it overtakes them."""
         if self._bug is Bug.NOTHING_HELD or (is_prepare and self._bug is Bug.PREPARES_NOT_HELD):
             return False
-        if any(ends_s > self._events.now_s for ends_s in group.holds.values()):
+        if any(ends_s > self._clock_s(group) for ends_s in group.holds.values()):
             return True
+        group.overtaken |= group.holds
         group.holds.clear()
         return False
+
+    def _clock_s(self, group: Group) -> float:
+        return self._events.now_s + group.ahead_s
 
     def _find(self, group: Group, asker: int) -> Open:
         if asker not in group.open:
@@ -421,7 +457,9 @@ class Simulation:
             for change in self._changes:
                 is_due = change in shown or change.acknowledged_s <= latest_s
                 if group in change.groups and is_due and there[change] != 1:
-                    raise Violation(f"the change of {change.began_s:.3f} is {there[change]} times in {group}")
+                    raise Violation(
+                        f"the change of {change.began_s:.3f} is {there[change]} times in {group!r}"
+                    )
 
     def _check_order(self) -> None:
         """Each comes behind those whose versions it has read or replaced, and before those that replace these."""

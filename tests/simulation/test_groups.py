@@ -17,7 +17,12 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
         simulation.run()
         counts += simulation.counts
     # A simulation in which nothing goes wrong, or nothing is ever read, would show nothing.
-    assert min(counts[what] for what in ("committed", "read", "failed", "settled", "answer lost")) > 50
+    assert (
+        min(
+            counts[what] for what in ("committed", "read", "failed", "settled", "answer lost", "clock jumped")
+        )
+        > 50
+    )
 
 
 @pytest.mark.parametrize("bug", Bug)
