@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.cluster.disks import SIZE
+from tests.cluster.groups import places
 from tests.cluster.processes import PATIENCE_S, Cluster, Program, node
 
 _LOOK_S = 0.2
@@ -22,7 +23,6 @@ def cluster_in_groups(
     folder: Path, nodes: int, groups: int, replicas: int, program: Program = node, *, disk: str | None = None
 ) -> Iterator[tuple[Cluster, list[str]]]:
     """A cluster with groups that have first nodes evenly apart, and their names. disk: the size of each node's own."""
-    names = [f"n{number}" for number in range(1, nodes + 1)]
     with Cluster(
         folder,
         nodes,
@@ -31,13 +31,10 @@ def cluster_in_groups(
         disk_size=disk or SIZE,
         failure_timeout=_FAILURE_TIMEOUT,
     ) as cluster:
-        made = []
-        for group in range(groups):
-            first = group * nodes // groups
-            members = [names[(first + at) % nodes] for at in range(replicas)]
-            made.append(f"g{group + 1}")
-            cluster["n1"].ask(f"CREATE REPLICATION GROUP {made[-1]} ON NODES ({', '.join(members)})")
-        yield cluster, made
+        made = places(list(cluster.nodes), groups, replicas)
+        for name, members in made.items():
+            cluster["n1"].ask(f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(members)})")
+        yield cluster, list(made)
 
 
 def wait_for_groups(cluster: Cluster, asked: str = "n1") -> None:
@@ -55,7 +52,7 @@ def wait_for_groups(cluster: Cluster, asked: str = "n1") -> None:
 def worked_s(cluster: Cluster) -> dict[str, float]:
     """The processor time that each node has had so far, in seconds."""
     return {
-        name: sum(map(_process_s, _family(each.process_id)))
+        name: sum(map(_process_s, processes(cluster, name)))
         for name, each in cluster.nodes.items()
         if each.process_id is not None
     }
@@ -71,15 +68,7 @@ def idle_share(cluster: Cluster) -> dict[str, float]:
 def processes(cluster: Cluster, name: str) -> list[int]:
     """A node's process, and those of its groups."""
     process = cluster[name].process_id
-    return [] if process is None else list(_family(process))
-
-
-def _family(process: int) -> Iterator[int]:
-    yield process
-    for task in Path(f"/proc/{process}/task").iterdir():
-        with suppress(FileNotFoundError, ProcessLookupError):  # The thread has ended.
-            for child in (task / "children").read_text().split():
-                yield from _family(int(child))
+    return [] if process is None else [process, *cluster[name].group_processes()]
 
 
 def _process_s(process: int) -> float:

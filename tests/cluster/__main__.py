@@ -1,4 +1,4 @@
-"""`python -m tests.cluster`: let nodes fail for a while under a workload, and tell what went wrong.
+"""`python -m tests.cluster`: let nodes fail for a while under some workloads, and tell what went wrong.
 
 The exit code is 1 if something did; then the directory with data and logs stays.
 """
@@ -12,16 +12,20 @@ from pathlib import Path
 import click
 
 from .disks import can_mount
+from .groups import Groups
 from .processes import Cluster, alone, node
-from .trouble import Fault
-from .workloads import WORKLOADS
+from .trouble import Fault, Trouble
+from .workloads import WORKLOADS, Stage, run
 
 _SHOWN = 20
+_SECONDS, _ROUND_S = 600.0, 60.0
+"""How long a run takes, and each of its rounds may."""
 
 
 @click.command()
-@click.argument("workload", type=click.Choice(sorted(WORKLOADS)))
-@click.option("--seconds", default=600.0, show_default=True)
+@click.argument("workloads", nargs=-1, required=True, type=click.Choice(sorted(WORKLOADS)))
+@click.option("--seconds", type=float, help=f"End after so long.  [default: {_SECONDS:g}, without --rounds]")
+@click.option("--rounds", type=click.IntRange(min=1), help="End when so many faults were struck and mended.")
 @click.option("--nodes", default=3, show_default=True, type=click.IntRange(min=1))
 @click.option(
     "--fault",
@@ -33,8 +37,9 @@ _SHOWN = 20
 @click.option(
     "--groups",
     "count",
-    type=click.IntRange(min=1),
-    help="Spread the tables over so many groups of all nodes.",
+    default=0,
+    type=click.IntRange(min=0),
+    help="Spread the tables over so many groups of three nodes.",
 )
 @click.option("--calm", is_flag=True, help="No faults at all.")
 @click.option("--alone", "is_alone", is_flag=True, help="One `duckraft serve` instead of a cluster.")
@@ -42,16 +47,19 @@ _SHOWN = 20
     "--seed", default=0, show_default=True, help="Of the faults; their times are those of the machine."
 )
 def main(
-    workload: str,
-    seconds: float,
+    workloads: tuple[str, ...],
+    seconds: float | None,
+    rounds: int | None,
     nodes: int,
     faults: tuple[str, ...],
-    count: int | None,
+    count: int,
     calm: bool,
     is_alone: bool,
     seed: int,
 ) -> None:
-    """Run a workload while nodes fail."""
+    """Run workloads, all at the same time, while nodes fail."""
+    if calm and rounds:
+        raise click.UsageError("there are no rounds without faults")
     if is_alone:
         nodes = 1
     impossible = {Fault.CUT: nodes == 1, Fault.FILL: not can_mount()}
@@ -60,11 +68,12 @@ def main(
     folder = Path(tempfile.mkdtemp(prefix="duckraft-cluster-"))
     program, relayed, small_disks = alone if is_alone else node, Fault.CUT in chosen, Fault.FILL in chosen
     with Cluster(folder, nodes, program, relayed=relayed, small_disks=small_disks) as cluster:
-        groups = [f"g{number + 1}" for number in range(count or 0)]
-        for group in groups:
-            cluster.primary().ask(f"CREATE REPLICATION GROUP {group} ON NODES ({', '.join(cluster.nodes)})")
-        wrong = WORKLOADS[workload](cluster, seconds, chosen, seed, click.echo, ", ".join(groups))
-        wrong += cluster.bugs()
+        groups = Groups(cluster, count)
+        stage = Stage(cluster, groups, seconds or (rounds * _ROUND_S if rounds else _SECONDS), seed)
+        trouble = Trouble(cluster, groups, chosen, seed, rounds, click.echo)
+        wrong = run(stage, workloads, trouble, click.echo) + cluster.bugs()
+    if rounds and trouble.count < rounds and seconds is None:
+        wrong.append(f"only {trouble.count} of {rounds} rounds")
     for line in wrong[:_SHOWN]:
         click.echo(f"  {line}")
     if wrong:

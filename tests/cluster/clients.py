@@ -26,7 +26,7 @@ LOST = frozenset({"08001", "08006", "08007", "40003", "53100", "57P01", "57P03"}
 class Roaming:
     """A session at one of several nodes; when its connection is lost, the next one is at the next of them.
 
-    wait_s: how long to look for a node that answers.
+    wait_s: how long to look for a node that answers, before a TimeoutError; 0 for one attempt, and its error.
     """
 
     def __init__(self, urls: Sequence[str], wait_s: float) -> None:
@@ -43,7 +43,7 @@ class Roaming:
         is_rollback = sql == "ROLLBACK"
         if is_rollback and (self._session is None or not self._session.in_transaction):
             return []  # It went with its connection, or never began.
-        session = self._session or self._connect()
+        session = self.session()
         was_in_transaction = session.in_transaction
         try:
             result = session.execute(sql, parameters)
@@ -56,6 +56,10 @@ class Roaming:
                 if was_in_transaction and sql != "COMMIT":
                     error.outcome_known = True
             raise
+
+    def session(self) -> RemoteSession:
+        """The present one; a new one if there is none. Raises OperationalError, TimeoutError."""
+        return self._session or self._connect()
 
     def close(self) -> None:
         """Hang up. The next statement connects again."""
@@ -70,10 +74,14 @@ class Roaming:
                 self._database = connect_remote(next(self._urls))
                 self._session = self._database.session()
                 return self._session
-            except OperationalError:
+            except OperationalError as error:
                 self.close()
-                if time.monotonic() > deadline:
+                if not self._wait_s:
                     raise
+                if (
+                    time.monotonic() > deadline
+                ):  # No error of the database, which a workload would try again for ever.
+                    raise TimeoutError(f"no node has answered for {self._wait_s:g} s") from error
             time.sleep(_PAUSE_S)
 
 

@@ -19,9 +19,9 @@ from duckraft.engine.types import Row
 from .clients import LOST, Roaming
 from .processes import PATIENCE_S
 
-TABLE = "CREATE TABLE acknowledged (client BIGINT, n BIGINT, PRIMARY KEY (client, n)) SHARD BY HASH (n)"
-_INSERT = "INSERT INTO acknowledged VALUES (?, ?)"
-WRITTEN = "SELECT client, n FROM acknowledged"
+NAME = "acknowledged"
+DEFINITION = "CREATE TABLE {} (client BIGINT, n BIGINT, PRIMARY KEY (client, n)) SHARD BY HASH (n)"
+TABLE = DEFINITION.format(NAME)
 
 _POLL_S = 0.001
 _SHOWN = 5
@@ -44,15 +44,19 @@ class Audit:
 
 
 class Client:
-    """A thread that inserts. told, ended_s: of each number from 0, what became of it and when that was known."""
+    """A thread that inserts. told, sent_s, ended_s: of each number from 0, what became of it, and when."""
 
-    def __init__(self, number: int, node: str, url: str, pause_s: float, over: threading.Event) -> None:
+    def __init__(
+        self, number: int, node: str, url: str, table: str, pause_s: float, over: threading.Event
+    ) -> None:
         self.number = number
         self.node = node
         self.told = bytearray()
+        self.sent_s = array("d")
         self.ended_s = array("d")
         self.error: BaseException | None = None
         self._session = Roaming([url], 0.0)
+        self._sql = f"INSERT INTO {table} VALUES (?, ?)"
         self._pause_s = pause_s
         self._over = over
         self.thread = threading.Thread(target=self._work, name=f"inserts {number} at {node}")
@@ -68,6 +72,7 @@ class Client:
     def _work(self) -> None:
         try:
             while not self._over.is_set():
+                self.sent_s.append(time.monotonic())
                 told = self._insert(len(self.told))
                 self.ended_s.append(time.monotonic())
                 self.told.append(told)
@@ -80,7 +85,7 @@ class Client:
 
     def _insert(self, n: int) -> Told:
         try:
-            self._session.execute(_INSERT, [self.number, n])
+            self._session.execute(self._sql, [self.number, n])
         except Error as error:
             if error.sqlstate not in LOST and not error.retryable:
                 raise
@@ -91,14 +96,18 @@ class Client:
 class Inserts:
     """Clients at all nodes, as a context manager that starts and stops them.
 
-    urls: of the nodes, by name. clients: at each. pause_s: of a client after each insert.
+    urls: of the nodes, by name. clients: at each. pause_s: of a client after each insert. written: the query of
+    what is in their table.
     """
 
-    def __init__(self, urls: Mapping[str, str], clients: int = 2, pause_s: float = 0.0) -> None:
+    def __init__(
+        self, urls: Mapping[str, str], clients: int = 2, pause_s: float = 0.0, table: str = NAME
+    ) -> None:
+        self.written = f"SELECT client, n FROM {table}"
         self._over = threading.Event()
         places = [(node, url) for node, url in urls.items() for _ in range(clients)]
         self.clients = [
-            Client(number, node, url, pause_s, self._over) for number, (node, url) in enumerate(places)
+            Client(number, node, url, table, pause_s, self._over) for number, (node, url) in enumerate(places)
         ]
 
     def __enter__(self) -> Inserts:
@@ -149,6 +158,26 @@ class Inserts:
                 return min(found)
             time.sleep(_POLL_S)
         raise TimeoutError(f"no insert was acknowledged in {timeout_s:g} s")
+
+    def longest_wait_s(self, begin_s: float, end_s: float) -> float:
+        """The longest time that an insert took, of those that were under way in this time; only after `stop`."""
+        return max(
+            (
+                ended_s - sent_s
+                for client in self.clients
+                for sent_s, ended_s in zip(client.sent_s, client.ended_s, strict=True)
+                if ended_s > begin_s and sent_s < end_s
+            ),
+            default=0.0,
+        )
+
+    def errors(self, begin_s: float, end_s: float) -> int:
+        """How many inserts ended in this time, and were not acknowledged; only after `stop`."""
+        return sum(
+            told != Told.ACKNOWLEDGED and begin_s <= ended_s <= end_s
+            for client in self.clients
+            for told, ended_s in zip(client.told, client.ended_s, strict=True)
+        )
 
     def count(self, told: Told) -> int:
         """How many inserts ended so."""

@@ -26,6 +26,9 @@ from .ways import ANY, Action, Fault, Trigger, Way, Ways
 CLIENT = "client"
 """Who connects and is none of the nodes."""
 
+NameOf: TypeAlias = Callable[[bytes], str]
+"""Gets what comes first on a connection."""
+
 _T = TypeVar("_T")
 _Piece: TypeAlias = tuple[float, bytes | None]
 """When it is to arrive, and what: b"" for the end of the stream, None for a connection that was reset."""
@@ -41,14 +44,10 @@ _AT_ONCE = struct.pack("ii", 1, 0)
 
 
 class Links:
-    """The relays of a test, in a thread of their own. Any thread, and any action, may call its methods.
+    """The relays of a test, in a thread of their own. Any thread, and any action, may call its methods."""
 
-    name_of: the name of the process that has connected from this port of the loopback.
-    """
-
-    def __init__(self, name_of: Callable[[int], str] = lambda _port: CLIENT) -> None:
+    def __init__(self) -> None:
         self.ways = Ways()
-        self._name_of = name_of
         self._connections: set[_Connection] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._servers: list[asyncio.Server] = []
@@ -58,14 +57,20 @@ class Links:
         self._thread = threading.Thread(target=self._loop.run_forever, name="links")
         self._thread.start()
 
-    def relay(self, name: str, address: str) -> str:
-        """A new relay before the listener at `address`, which is that of `name`. Returns where it listens."""
+    def relay(self, name: str, address: str, at: str = "127.0.0.1:0", name_of: NameOf | None = None) -> str:
+        """A new relay before the listener at `address`, which is that of `name`. Returns where it listens.
+
+        at: where it is to; port 0 for any. name_of: tells who has connected; without it, that is CLIENT.
+        """
         host, _, port = address.rpartition(":")
+        own_host, _, own_port = at.rpartition(":")
 
         async def listen() -> str:
-            server = await asyncio.start_server(partial(self._accept, name, host, int(port)), "127.0.0.1", 0)
+            server = await asyncio.start_server(
+                partial(self._accept, name, name_of, host, int(port)), own_host, own_port
+            )
             self._servers.append(server)
-            return f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            return f"{own_host}:{server.sockets[0].getsockname()[1]}"
 
         return self._run(listen())
 
@@ -165,23 +170,40 @@ class Links:
         return trigger.done
 
     def _accept(
-        self, name: str, host: str, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self,
+        name: str,
+        name_of: NameOf | None,
+        host: str,
+        port: int,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
     ) -> None:
-        task = self._loop.create_task(self._carry(name, host, port, reader, writer))
+        task = self._loop.create_task(self._carry(name, name_of, host, port, reader, writer))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     async def _carry(
-        self, name: str, host: str, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self,
+        name: str,
+        name_of: NameOf | None,
+        host: str,
+        port: int,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
     ) -> None:
         """Give a new connection the listener that it is for, until it ends."""
         with closing(writer):
-            # To find the name takes long on a busy machine; no other connection waits for it.
-            source = await asyncio.to_thread(self._name_of, writer.get_extra_info("peername")[1])
+            first, source = b"", CLIENT
+            if name_of is not None:
+                with suppress(OSError):
+                    first = await reader.read(_READ_BYTES)
+                if not first:
+                    return
+                source = name_of(first)
             connection = _Connection(self, Way(source, name), reader, writer)
             self._connections.add(connection)
             try:
-                await connection.run(host, port)
+                await connection.run(host, port, first)
             finally:
                 self._connections.remove(connection)
 
@@ -197,8 +219,11 @@ class _Connection:
         self._reader = reader
         self._writers = [writer]
 
-    async def run(self, host: str, port: int) -> None:
-        """Connect to the listener, and carry bytes until both directions have ended or one of them fails."""
+    async def run(self, host: str, port: int, first: bytes) -> None:
+        """Connect to the listener, and carry bytes until both directions have ended or one of them fails.
+
+        first: what was read already of who has connected.
+        """
         try:
             await self._links.until_free(self.way)
             reader, writer = await asyncio.open_connection(host, port)
@@ -210,6 +235,8 @@ class _Connection:
                 ):
                     target.transport.set_write_buffer_limits(0)  # What the relay has sent, it no longer has.
                     waiting: asyncio.Queue[_Piece] = asyncio.Queue(_WAITING_MAX)
+                    if first and source is self._reader:
+                        waiting.put_nowait((self._now() + self._links.ways.delay_s(way), first))
                     group.create_task(self._take(way, source, waiting))
                     group.create_task(self._give(way, waiting, target))
         except* OSError:

@@ -3,11 +3,12 @@
 Promises: a node has the same ports in all its lives, so that clients can come back to it; whatever happens, all its
 processes have ended when the block ends, and no others were touched.
 Leaves to others: what faults are for (`trouble.py`), relays (`links.py`), small disks (`disks.py`), sessions
-(`clients.py`).
+(`clients.py`), groups (`groups.py`).
 """
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import secrets
@@ -18,7 +19,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias
@@ -26,14 +27,18 @@ from typing import TypeAlias
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 from duckraft.proxy.client import connect_remote
+from duckraft.proxy.node.groups.group_node import node_of_member
+from duckraft.proxy.node.links.frames import HEADER_BYTES
 from duckraft.proxy.node.ports import free_ports
 
+from .children import children
 from .disks import SIZE, Disk
 from .links import CLIENT, Links
-from .owners import owner_of
 
 PATIENCE_S = 120.0
 """How long anything may take that must come, on a machine that has other things to do."""
+_RELAYS = "127.0.0.2"
+"""The host of all relays: that of a group's process has the same port as the process."""
 _POLL_S, _LOOK_S = 0.05, 2.0
 """Between two looks at the members, and how long a node may take to answer one."""
 _UNDONE = ("57P03", "40001")
@@ -134,30 +139,41 @@ class Node:
         """None while it does not run."""
         return None if self._process is None else self._process.pid
 
+    def group_processes(self) -> list[int]:
+        """Those that it runs for its groups."""
+        process = self.process_id
+        return [] if process is None else children(process)
+
     def start(self) -> None:
         """Begin a life. It may take a while until the node answers."""
         assert self._process is None, f"{self.name} runs"
         with self.place.log.open("ab") as log:
             environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+            # Else each life of each process would begin by compiling all of the program.
+            environment.pop("PYTHONDONTWRITEBYTECODE", None)
             self._process = subprocess.Popen(
                 self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
             )
 
     def kill(self) -> None:
-        """SIGKILL. When it returns, the process is gone, whatever state it was in."""
+        """SIGKILL. When it returns, the process is gone, whatever state it was in. Those of its groups follow it."""
         if self._process is not None:
+            orphans = self.group_processes()
             self._process.kill()
             self._process.wait()
             self._process = None
+            _signal(orphans, signal.SIGCONT)  # One that is paused would never notice.
 
     def pause(self) -> None:
-        """SIGSTOP. When it returns, no thread of the process runs."""
+        """SIGSTOP. When it returns, no thread of the process runs, and those of its groups have the signal."""
         process = self._running()
         process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        _signal(self.group_processes(), signal.SIGSTOP)
 
     def resume(self) -> None:
-        """SIGCONT."""
+        """SIGCONT, to the processes of its groups, too."""
+        _signal(self.group_processes(), signal.SIGCONT)
         self._running().send_signal(signal.SIGCONT)
 
     def stop(self) -> int:
@@ -219,14 +235,16 @@ class Cluster:
         secret.write_text(secrets.token_hex(32))
         self._resources = ExitStack()
         self._program, self._disk_size, self._failure_timeout = program, disk_size, failure_timeout
-        self.links = self._resources.enter_context(Links(self._name_of)) if relayed else None
+        self.links = self._resources.enter_context(Links()) if relayed else None
+        self._names: dict[str, str] = {}
+        """Of the nodes, by the ids with which they greet. A guest has that of its node."""
         self.nodes: dict[str, Node] = {}
         founder = ""
         ports = iter(free_ports(3 * size))  # At once: two calls may give the same one.
         for number in range(1, size + 1):
             name = f"n{number}"
             listen, postgres, lines = (f"127.0.0.1:{next(ports)}" for _ in range(3))
-            advertise = listen if self.links is None else self.links.relay(name, listen)
+            advertise = self.relay(name, listen)
             place = Place(name, folder / name, secret, listen, advertise, postgres, lines, founder)
             disk = Disk(place.folder, disk_size) if small_disks else None
             if disk is not None:
@@ -254,6 +272,12 @@ class Cluster:
 
     def __getitem__(self, name: str) -> Node:
         return self.nodes[name]
+
+    def relay(self, name: str, address: str, port: int = 0) -> str:
+        """Where others reach a listener of a node: at a new relay with this port, if the cluster has relays."""
+        if self.links is None:
+            return address
+        return self.links.relay(name, address, f"{_RELAYS}:{port}", self._name_of)
 
     def replace(self, name: str) -> None:
         """End a node with all that it has, and start an empty one in its place."""
@@ -323,15 +347,24 @@ class Cluster:
             asked.name if name == _WITHOUT_CLUSTER else name: (role, status) for name, role, status in rows
         }
 
-    def _name_of(self, port: int) -> str:
-        """Who has connected to a relay from this port."""
-        running = {name: each.process_id for name, each in self.nodes.items() if each.process_id is not None}
-        return owner_of(port, running) or CLIENT
+    def _name_of(self, first: bytes) -> str:
+        """Which node greets so: as itself, as the process of a group beside it, or as a guest in one."""
+        hello = json.loads(first[HEADER_BYTES:])
+        name = node_of_member(hello["name"]) or hello["name"]
+        if name in self.nodes:
+            self._names[hello["id"]] = name
+        return self._names.get(hello["id"], CLIENT)
 
 
 def find_bugs(log: str) -> list[str]:
     """Tracebacks in a log, each by its last line, and internal errors."""
     return [found[1] or found[0] for found in _BUG.finditer(log)]
+
+
+def _signal(processes: Sequence[int], number: signal.Signals) -> None:
+    for process in processes:
+        with suppress(ProcessLookupError):
+            os.kill(process, number)
 
 
 def _end_of(log: Path) -> str:

@@ -9,7 +9,7 @@ import pytest
 from tests.engine.coordination.patience import until
 
 from . import inserts
-from .inserts import WRITTEN, Inserts, Told
+from .inserts import Inserts, Told
 from .processes import PATIENCE_S, Cluster, alone
 
 ACKNOWLEDGED, REFUSED, UNKNOWN = Told
@@ -23,6 +23,7 @@ def told() -> Inserts:
         found.clients, ([ACKNOWLEDGED, REFUSED, UNKNOWN, ACKNOWLEDGED], [UNKNOWN]), strict=True
     ):
         for n, answer in enumerate(answers):
+            client.sent_s.append(100.0 + n - 0.1 * (n + 1))
             client.ended_s.append(100.0 + n)
             client.told.append(answer)
     return found
@@ -59,6 +60,12 @@ def test_the_first_insert_counts_that_was_sent_after_the_mark_through_these_node
         told.first_acknowledged({0: 0, 1: 0}, ["n2"], 0.01)
 
 
+def test_waits_and_errors_are_told_of_a_stretch_of_time(told: Inserts) -> None:
+    assert told.longest_wait_s(100.5, 101.9) == pytest.approx(0.3)
+    assert told.longest_wait_s(103.5, 104.0) == 0
+    assert [told.errors(99.0, 100.5), told.errors(100.5, 102.5), told.errors(102.5, 104.0)] == [1, 2, 0]
+
+
 def test_clients_go_on_when_their_server_was_killed(tmp_path: Path) -> None:
     with Cluster(tmp_path, 1, alone) as cluster:
         node = cluster["n1"]
@@ -71,4 +78,4 @@ def test_clients_go_on_when_their_server_was_killed(tmp_path: Path) -> None:
             node.start()
             running.first_acknowledged(mark, ["n1"], PATIENCE_S)
         assert running.count(Told.UNKNOWN) <= len(running.clients)
-        assert running.audit(node.ask(WRITTEN)).wrong == ()
+        assert running.audit(node.ask(running.written)).wrong == ()

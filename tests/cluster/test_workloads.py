@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -12,9 +12,10 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.proxy.client import connect_remote
 
 from .disks import can_mount
+from .groups import Groups
 from .processes import PATIENCE_S, Cluster, Node, alone
-from .trouble import Fault, mend, strike
-from .workloads import WORKLOADS, run_bank
+from .trouble import Fault, Trouble, mend, strike
+from .workloads import WORKLOADS, Stage, run
 
 SECONDS = 4.0
 FAULTS = tuple(fault for fault in Fault if fault is not Fault.FILL or can_mount())
@@ -28,11 +29,14 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
+def wrong_with(workload: str, cluster: Cluster, faults: Sequence[Fault]) -> list[str]:
+    stage = Stage(cluster, Groups(cluster), SECONDS, 1)
+    return run(stage, [workload], Trouble(cluster, stage.groups, faults, 1), print) + cluster.bugs()
+
+
 @pytest.mark.parametrize("workload", sorted(WORKLOADS))
 def test_a_cluster_keeps_its_promises_while_its_nodes_fail(workload: str, cluster: Cluster) -> None:
-    said: list[str] = []
-    assert WORKLOADS[workload](cluster, SECONDS, FAULTS, 1, said.append) + cluster.bugs() == []
-    assert said
+    assert wrong_with(workload, cluster, FAULTS) == []
 
 
 def fill_logs(node: Node) -> Error:
@@ -73,4 +77,4 @@ def test_changes_are_refused_while_most_disks_are_full_and_reads_and_then_change
 
 def test_a_server_without_a_cluster_keeps_its_promises_while_it_is_killed(tmp_path: Path) -> None:
     with Cluster(tmp_path, 1, alone) as server:
-        assert run_bank(server, SECONDS, (Fault.KILL,), 1, lambda _: None) + server.bugs() == []
+        assert wrong_with("bank", server, [Fault.KILL]) == []

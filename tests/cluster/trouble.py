@@ -5,18 +5,28 @@
 
 from __future__ import annotations
 
+import os
 import random
+import signal
 import threading
-from collections.abc import Sequence
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
 from enum import StrEnum
+from typing import TypeAlias
 
+from .groups import Groups
 from .processes import Cluster, Node
+
+Tell: TypeAlias = Callable[[str], None]
 
 _CALM_S = 1.0
 _TROUBLE_S = 3.0
 """At most, between two faults and during one."""
 _PRIMARY = 0.6
-"""How often it is the primary that is struck."""
+"""How often a primary is aimed at: that of the cluster, or of a group."""
+_ALONE = 0.5
+"""How often that of a group is struck without the node beside which it runs."""
 
 
 class Fault(StrEnum):
@@ -31,9 +41,18 @@ class Fault(StrEnum):
     FILL = "fill"
 
 
-def strike(cluster: Cluster, node: Node, fault: Fault) -> None:
-    """Begin a fault. It is in force when this returns. CUT needs a cluster that is `relayed`, FILL `small_disks`."""
+OF_A_PROCESS = (Fault.KILL, Fault.PAUSE)
+"""What can befall the process of a group alone. Whatever befalls a node befalls those of its groups, too."""
+
+
+def strike(cluster: Cluster, node: Node, fault: Fault, process: int | None = None) -> None:
+    """Begin a fault. It is in force when this returns. CUT needs a cluster that is `relayed`, FILL `small_disks`.
+
+    process: of one of the node's groups, if it is to befall that alone.
+    """
     match fault:
+        case _ if process is not None:
+            os.kill(process, {Fault.KILL: signal.SIGKILL, Fault.PAUSE: signal.SIGSTOP}[fault])
         case Fault.KILL:
             node.kill()
         case Fault.PAUSE:
@@ -46,9 +65,11 @@ def strike(cluster: Cluster, node: Node, fault: Fault) -> None:
             node.disk.fill()
 
 
-def mend(cluster: Cluster, node: Node, fault: Fault) -> None:
+def mend(cluster: Cluster, node: Node, fault: Fault, process: int | None = None) -> None:
     """End a fault. The node may need a while to come back."""
     match fault:
+        case Fault.KILL if process is not None:
+            pass  # Its node starts it again.
         case Fault.KILL:
             node.start()
         case Fault.PAUSE:
@@ -64,15 +85,27 @@ def mend(cluster: Cluster, node: Node, fault: Fault) -> None:
 class Trouble:
     """One fault after the other, as a context manager: when the block ends, all nodes are there and healthy.
 
-    count: how many faults have been mended.
+    A round is a fault that was struck and mended. rounds: after how many it sets `over`; None for no end. Whoever else
+    sets that ends it, too. tell: told of each round.
     """
 
-    def __init__(self, cluster: Cluster, faults: Sequence[Fault], seed: int) -> None:
-        self.count = 0
+    def __init__(
+        self,
+        cluster: Cluster,
+        groups: Groups,
+        faults: Sequence[Fault],
+        seed: int,
+        rounds: int | None = None,
+        tell: Tell = lambda _: None,
+    ) -> None:
+        self.over = threading.Event()
         self._cluster = cluster
+        self._groups = groups
         self._faults = faults
         self._random = random.Random(seed)
-        self._over = threading.Event()
+        self._rounds = rounds
+        self._tell = tell
+        self._mended: Counter[Fault] = Counter()
         self._error: BaseException | None = None
         self._thread = threading.Thread(target=self._work, name="trouble")
 
@@ -81,24 +114,56 @@ class Trouble:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over.set()
+        self.over.set()
         self._thread.join()
         if self._error is not None:
             raise self._error
 
+    def __str__(self) -> str:
+        return ", ".join([f"{self.count} rounds", *(f"{n} × {fault}" for fault, n in self._mended.items())])
+
+    @property
+    def count(self) -> int:
+        """How many rounds there have been."""
+        return self._mended.total()
+
     def _work(self) -> None:
         try:
-            while self._faults and not self._over.wait(self._random.uniform(0, _CALM_S)):
-                fault = self._random.choice(self._faults)
-                node = self._random.choice(list(self._cluster.nodes.values()))
-                if self._random.random() < _PRIMARY:
-                    node = self._cluster.primary()
-                strike(self._cluster, node, fault)
-                try:
-                    self._over.wait(self._random.uniform(0, _TROUBLE_S))
-                finally:
-                    mend(self._cluster, node, fault)
-                self._cluster.wait_until_healthy()
-                self.count += 1
+            while self._faults and not self.over.wait(self._random.uniform(0, _CALM_S)):
+                self._round(self._random.choice(self._faults))
+                if self.count == self._rounds:
+                    self.over.set()
         except BaseException as error:
             self._error = error
+            self.over.set()
+
+    def _round(self, fault: Fault) -> None:
+        began_s = time.monotonic()
+        node, process, whom = self._aim(fault)
+        strike(self._cluster, node, fault, process)
+        try:
+            self.over.wait(self._random.uniform(0, _TROUBLE_S))
+        finally:
+            mend(self._cluster, node, fault, process)
+        self._cluster.wait_until_healthy()
+        self._groups.primaries()
+        self._mended[fault] += 1
+        self._tell(f"{self.count:4}  {time.monotonic() - began_s:4.1f} s  {fault} {whom}")
+
+    def _aim(self, fault: Fault) -> tuple[Node, int | None, str]:
+        """Whom to strike: a node, the process of one of its groups if it is that alone, and who that is in words."""
+        if self._random.random() > _PRIMARY:
+            node = self._random.choice(list(self._cluster.nodes.values()))
+            return node, None, node.name
+        group = self._random.choice([None, *self._groups.nodes])
+        if group is None:
+            node = self._cluster.primary()
+            return node, None, f"{node.name}, the primary"
+        node = self._groups.primaries()[group]
+        if fault in OF_A_PROCESS and self._random.random() < _ALONE:
+            return (
+                node,
+                self._groups.process(group, node),
+                f"the primary of {group} alone, beside {node.name}",
+            )
+        return node, None, f"{node.name}, with the primary of {group}"

@@ -1,122 +1,160 @@
 """What runs on a cluster while its nodes fail, and what must hold of it then.
 
-Each workload returns a line for each thing that is wrong, and tells in a line what it did. groups: over which its
-tables are spread, such as `g1, g2`; none for tables of the cluster itself.
+Several workloads can run at the same time, under the same faults: each has tables of its own, which are over all groups
+if there are any.
 """
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from typing import TypeAlias
 
 from duckraft.engine.types import Row
 from tests.isolation import bank, runner
 from tests.isolation.checker import check
-from tests.isolation.clients import Execute
 from tests.isolation.history import Level
 
-from . import inserts
+from . import hermitage, inserts
 from .clients import Remote
+from .groups import Groups
 from .inserts import Inserts
 from .processes import PATIENCE_S, Cluster
-from .trouble import Fault, Trouble
-
-Tell: TypeAlias = Callable[[str], None]
+from .trouble import Tell, Trouble
 
 _ACCOUNTS = 32
 _TRANSACTIONS_PER_S = 400
 """More than a cluster makes of such that wait for each other: the time ends them."""
 
 
-def run_inserts(
-    cluster: Cluster, seconds: float, faults: tuple[Fault, ...], seed: int, tell: Tell, groups: str = ""
-) -> list[str]:
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """Where workloads run. seconds: for how long at most. seed: of their choices."""
+
+    cluster: Cluster
+    groups: Groups
+    seconds: float
+    seed: int
+
+    @property
+    def urls(self) -> dict[str, str]:
+        """Of the nodes, by name."""
+        return {name: node.place.url for name, node in self.cluster.nodes.items()}
+
+    def make(self, sql: str) -> list[Row]:
+        """Run a statement that makes a table, or its first rows."""
+        return self.cluster["n1"].ask(self.groups.spread(sql) if sql.startswith("CREATE TABLE") else sql)
+
+
+Audit: TypeAlias = Callable[[], tuple[str, list[str]]]
+"""Called when the cluster is healthy again: what was done in a line, and a line for each thing that is wrong."""
+Work: TypeAlias = Callable[[threading.Event], Audit]
+"""Goes on until the event is set."""
+
+
+def run(stage: Stage, names: Iterable[str], trouble: Trouble, tell: Tell) -> list[str]:
+    """Run these workloads until the time or the trouble is over, or one of them fails. Returns what is wrong."""
+    works = {name: WORKLOADS[name](stage) for name in names}
+    with ThreadPoolExecutor(len(works)) as pool, trouble:
+        running = {name: pool.submit(work, trouble.over) for name, work in works.items()}
+        for one in running.values():
+            one.add_done_callback(lambda _: trouble.over.set())
+        trouble.over.wait(stage.seconds)
+    tell(str(trouble))
+    wrong = []
+    for name, one in running.items():
+        done, found = one.result()()
+        tell(f"{name}: {done}")
+        wrong += [f"{name}: {line}" for line in found]
+    return wrong
+
+
+def _inserts(stage: Stage) -> Work:
     """Single inserts: what was acknowledged is there, on every node; what was refused is not."""
-    _making(cluster, groups)(inserts.TABLE)
-    urls = {name: node.place.url for name, node in cluster.nodes.items()}
-    with Inserts(urls) as running, Trouble(cluster, faults, seed) as trouble:
-        threading.Event().wait(seconds)
-    tell(f"{running}, {trouble.count} faults")
-    return [f"{name}: {line}" for name, each in audits(cluster, running).items() for line in each.wrong]
+    stage.make(inserts.TABLE)
+
+    def work(over: threading.Event) -> Audit:
+        with Inserts(stage.urls) as running:
+            over.wait()
+        return lambda: (
+            str(running),
+            [f"{name}: {line}" for name, one in audits(stage.cluster, running).items() for line in one.wrong],
+        )
+
+    return work
 
 
 def audits(cluster: Cluster, stopped: Inserts) -> dict[str, inserts.Audit]:
     """What each node of a healthy cluster has of the inserts."""
-    return {name: stopped.audit(node.ask(inserts.WRITTEN)) for name, node in cluster.nodes.items()}
+    return {name: stopped.audit(node.ask(stopped.written)) for name, node in cluster.nodes.items()}
 
 
-def run_bank(
-    cluster: Cluster, seconds: float, faults: tuple[Fault, ...], seed: int, tell: Tell, groups: str = ""
-) -> list[str]:
+def _bank(stage: Stage) -> Work:
     """Transfers of money: no sum is ever wrong, and the books are right at every node in the end."""
-    store = Remote([node.place.url for node in cluster.nodes.values()], PATIENCE_S)
-    settings = bank.Settings(seconds, 0, _ACCOUNTS, seed=seed)
+    bank.make_accounts(stage.make, _ACCOUNTS)
     books, lock = bank.Books(), threading.Lock()
 
     def report(line: str) -> None:
         with lock:
             books.take(" ".join(line.split()))
 
-    bank.make_accounts(_making(cluster, groups), _ACCOUNTS)
-    with Trouble(cluster, faults, seed) as trouble, _time(seconds) as over:
-        bank.work_until(over, store, settings, 1, report)
-    store.close()
-    for name, node in cluster.nodes.items():
-        books.wrong += [f"{name}: {line}" for line in bank.audit(node.ask, _ACCOUNTS, books.acknowledged)]
-    tell(
-        f"{len(books.acknowledged)} transfers acknowledged, {books.retries} retried, {books.reads} sums read,"
-        f" {trouble.count} faults"
-    )
-    return books.wrong
+    def work(over: threading.Event) -> Audit:
+        store = Remote(list(stage.urls.values()), PATIENCE_S)
+        bank.work_until(over, store, bank.Settings(stage.seconds, 0, _ACCOUNTS, seed=stage.seed), 1, report)
+        store.close()
+        return audit
+
+    def audit() -> tuple[str, list[str]]:
+        for name, node in stage.cluster.nodes.items():
+            books.wrong += [f"{name}: {line}" for line in bank.audit(node.ask, _ACCOUNTS, books.acknowledged)]
+        done = f"{len(books.acknowledged)} transfers acknowledged, {books.retries} retried, {books.reads} sums read"
+        return done, books.wrong
+
+    return work
 
 
-def run_lists(
-    cluster: Cluster, seconds: float, faults: tuple[Fault, ...], seed: int, tell: Tell, groups: str = ""
-) -> list[str]:
+def _lists(stage: Stage) -> Work:
     """Appends and reads in serializable transactions, whose history must be serializable, in real time too."""
-    store = Remote([node.place.url for node in cluster.nodes.values()], PATIENCE_S)
-    settings = runner.Settings(
-        Level.SERIALIZABLE, transactions=int(seconds * _TRANSACTIONS_PER_S), sessions=6, seed=seed
-    )
-    runner.make_lists(_making(cluster, groups), settings)
-    with Trouble(cluster, faults, seed) as trouble, _time(seconds) as over:
-        found = runner.run_transactions(store, settings, tell, over)
-    store.close()
-    report = check(found.history, real_time=True)
-    single = check(runner.atomic_reads(found.history), real_time=True)
-    tell(f"{report}, retried {found.retried}, {trouble.count} faults")
-    return [str(anomaly) for anomaly in (*report.anomalies, *single.anomalies)]
+    count = int(stage.seconds * _TRANSACTIONS_PER_S)
+    settings = runner.Settings(Level.SERIALIZABLE, transactions=count, sessions=6, seed=stage.seed)
+    runner.make_lists(stage.make, settings)
+
+    def work(over: threading.Event) -> Audit:
+        store = Remote(list(stage.urls.values()), PATIENCE_S)
+        try:
+            found = runner.run_transactions(store, settings, lambda _: None, over)
+        finally:
+            store.close()
+        return lambda: audit(found)
+
+    def audit(found: runner.Run) -> tuple[str, list[str]]:
+        report = check(found.history, real_time=True)
+        single = check(runner.atomic_reads(found.history), real_time=True)
+        return f"{report}, retried {found.retried}", [
+            str(one) for one in (*report.anomalies, *single.anomalies)
+        ]
+
+    return work
 
 
-def _making(cluster: Cluster, groups: str) -> Execute:
-    """Runs statements at the primary. Tables that they make are over these groups."""
-    node = cluster.primary()
+def _hermitage(stage: Stage) -> Work:
+    """Scripts of two or three sessions: none shows an anomaly that its level forbids."""
+    stage.make(hermitage.TABLE)
+    plays = hermitage.Plays(list(stage.urls.values()), stage.seed)
 
-    def execute(sql: str) -> list[Row]:
-        is_spread = groups and sql.startswith("CREATE TABLE")
-        return node.ask(f"{sql} ON GROUPS ({groups})" if is_spread else sql)
+    def work(over: threading.Event) -> Audit:
+        plays.play_until(over)
+        return lambda: (str(plays), plays.wrong)
 
-    return execute
+    return work
 
 
-WORKLOADS: Mapping[str, Callable[..., list[str]]] = {
-    "inserts": run_inserts,
-    "bank": run_bank,
-    "lists": run_lists,
+WORKLOADS: Mapping[str, Callable[[Stage], Work]] = {
+    "inserts": _inserts,
+    "bank": _bank,
+    "lists": _lists,
+    "hermitage": _hermitage,
 }
-
-
-@contextmanager
-def _time(seconds: float) -> Iterator[threading.Event]:
-    """An event that is set after this time, or when the block ends."""
-    over = threading.Event()
-    timer = threading.Timer(seconds, over.set)
-    timer.start()
-    try:
-        yield over
-    finally:
-        over.set()
-        timer.cancel()
-        timer.join()
+"""Each makes its tables."""

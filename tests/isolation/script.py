@@ -221,12 +221,16 @@ class _Stage:
             actor.told_to_wait = True
 
 
+def outcome_of(result: Result) -> str:
+    """The rows of a statement or its tag, as scripts name them. Raises errors.Error."""
+    if not result.columns:
+        return result.tag
+    return " ".join(f"({', '.join(map(str, row))})" for row in result.fetchall()) or "no rows"
+
+
 def _outcome(session: Speaker, sql: str) -> str:
     try:
-        result = session.execute(sql)
-        if not result.columns:
-            return result.tag
-        return " ".join(f"({', '.join(map(str, row))})" for row in result.fetchall()) or "no rows"
+        return outcome_of(session.execute(sql))
     except Error as error:
         return f"ERROR {error.sqlstate}"
 

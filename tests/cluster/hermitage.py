@@ -1,0 +1,157 @@
+"""The scripts of Hermitage (`tests/isolation/hermitage`), played again and again on a cluster whose nodes fail.
+
+Nobody can tell there whether a statement waits for a lock or for a primary. So each is awaited up to the first that
+another session can be in the way of; from then on, the next one is sent after a moment. If one was only slow, the
+sessions take other turns than the script meant, in which its anomaly is as forbidden.
+
+Promises: all scripts have their turn at all levels, also at those that allow the anomaly: that it is seen there shows
+that it would be elsewhere.
+"""
+
+from __future__ import annotations
+
+import random
+import threading
+import time
+from collections import Counter
+from collections.abc import Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import ExitStack
+from itertools import product
+
+from duckraft.engine.errors import Error
+from tests.golden import read_cases
+from tests.isolation.clients import Execute, transaction
+from tests.isolation.history import Level
+from tests.isolation.script import Event, Script, Step, outcome_of, transcript
+from tests.isolation.test_hermitage import FILES, PREVENTED_FROM
+
+from .clients import LOST, Roaming
+from .processes import PATIENCE_S
+
+TABLE = (
+    "CREATE TABLE item (id INTEGER PRIMARY KEY, value INTEGER)"
+    " SHARD BY RANGE (id) (VALUES LESS THAN (2), VALUES LESS THAN (4), MAXVALUE)"
+)
+_MOMENT_S = 0.5
+_CONFLICTS = frozenset({"40001", "40P01"})
+_SKIPPED = "not sent"
+
+
+class Plays:
+    """At the nodes with these URLs, which have the table. wrong: a text for each thing that is."""
+
+    def __init__(self, urls: Sequence[str], seed: int) -> None:
+        self._urls = urls
+        self._random = random.Random(seed)
+        self._scripts = {path.stem: Script.parse(read_cases(path)[0].command) for path in FILES}
+        self._played: Counter[tuple[str, Level]] = Counter()
+        self._allowed = self._disturbed = 0
+        self.wrong: list[str] = []
+
+    def __str__(self) -> str:
+        return (
+            f"{self._played.total()} plays of {len(self._played)} of the {len(self._scripts) * len(Level)} pairs of a"
+            f" script and a level, {self._disturbed} lost a node or a primary, {self._allowed} showed an anomaly that"
+            " their level allows"
+        )
+
+    def play_until(self, over: threading.Event) -> None:
+        """One after the other. Raises errors.Error for what no fault explains."""
+        turns = list(product(self._scripts, Level))
+        while True:
+            self._random.shuffle(turns)
+            for name, level in turns:
+                if over.is_set():
+                    return
+                self.play(name, level)
+
+    def play(self, name: str, level: Level) -> None:
+        """One script, by the name of its file."""
+        events = self._events(self._scripts[name], level)
+        self._played[name, level] += 1
+        errors = {one.outcome.removeprefix("ERROR ") for one in events if one.outcome.startswith("ERROR ")}
+        self._disturbed += not errors.isdisjoint(LOST)
+        if errors - LOST - _CONFLICTS:
+            self.wrong.append(f"{name} at {level} has met an error:\n{transcript(events)}")
+        if self._scripts[name].happened(events):
+            if level >= PREVENTED_FROM[name]:
+                self.wrong.append(f"{name} has happened at {level}:\n{transcript(events)}")
+            else:
+                self._allowed += 1
+
+    def _events(self, script: Script, level: Level) -> list[Event]:
+        events: list[Event] = []
+        with ExitStack() as stack:
+            names = sorted({step.session for step in script.steps})
+            actors = {name: _Actor(self._connect(stack), level, events) for name in names}
+            threads = {name: stack.enter_context(ThreadPoolExecutor(1)) for name in names}
+            _put_rows_back(self._connect(stack).execute)
+            sent: list[Future[None]] = []
+            is_contended = False
+            for count, step in enumerate(script.steps, 1):
+                is_contended = is_contended or may_wait(script.steps[:count])
+                sent.append(threads[step.session].submit(actors[step.session].take, step))
+                wait(sent, _MOMENT_S if is_contended else None)
+            for one in sent:
+                one.result(PATIENCE_S)
+        return events
+
+    def _connect(self, stack: ExitStack) -> Roaming:
+        session = Roaming(self._random.sample(self._urls, len(self._urls)), PATIENCE_S)
+        stack.callback(session.close)
+        return session
+
+
+def may_wait(steps: Sequence[Step]) -> bool:
+    """Whether another session can be in the way of the last of these steps: one of the two changes something."""
+    *before, last = steps
+    return _uses_rows(last) and any(
+        step.session != last.session and _uses_rows(step) and (_changes(step) or _changes(last))
+        for step in before
+    )
+
+
+def _changes(step: Step) -> bool:
+    return step.sql.startswith(("INSERT", "UPDATE", "DELETE"))
+
+
+def _uses_rows(step: Step) -> bool:
+    return _changes(step) or step.sql.startswith("SELECT")
+
+
+class _Actor:
+    """A session of a script. events: to which it adds what it gets."""
+
+    def __init__(self, session: Roaming, level: Level, events: list[Event]) -> None:
+        self._session = session
+        self._level = level
+        self._events = events
+        self._has_failed = False
+
+    def take(self, step: Step) -> None:
+        """Send a statement, unless one has failed: it might run outside of the transaction."""
+        sql = f"BEGIN ISOLATION LEVEL {self._level.sql}" if step.sql == "BEGIN" else step.sql
+        outcome = _SKIPPED if self._has_failed else self._outcome(sql)
+        self._events.append(Event(step.session, sql, outcome))
+
+    def _outcome(self, sql: str) -> str:
+        try:
+            return outcome_of(self._session.session().execute(sql))
+        except Error as error:
+            self._has_failed = True
+            self._session.close()
+            return f"ERROR {error.sqlstate}"
+
+
+def _put_rows_back(execute: Execute) -> None:
+    """Serializable, so that it comes after a transaction of the last play whose end nobody has heard."""
+
+    def work() -> None:
+        execute("DELETE FROM item")
+        execute("INSERT INTO item VALUES (1, 10), (2, 20)")
+
+    ends_at = time.monotonic() + PATIENCE_S
+    while (error := transaction(execute, "BEGIN ISOLATION LEVEL SERIALIZABLE", work)) is not None:
+        if error.sqlstate not in LOST | _CONFLICTS or time.monotonic() > ends_at:
+            raise error

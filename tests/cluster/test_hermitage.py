@@ -1,0 +1,44 @@
+"""The plays of Hermitage see an anomaly where there is one, and call it wrong where its level forbids it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.isolation.history import Level
+from tests.isolation.script import Step
+
+from . import hermitage
+from .hermitage import Plays, may_wait
+from .processes import Cluster, alone
+
+
+@pytest.mark.parametrize(
+    ("other", "own", "expected"),
+    [
+        ("BEGIN", "UPDATE item", False),
+        ("SELECT 1", "SELECT 1", False),
+        ("UPDATE item", "COMMIT", False),
+        ("SELECT 1", "DELETE FROM item", True),
+        ("INSERT INTO item", "SELECT 1", True),
+    ],
+)
+def test_only_who_meets_a_change_or_makes_one_may_wait(other: str, own: str, expected: bool) -> None:
+    assert may_wait([Step("T1", other), Step("T2", own)]) is expected
+    assert not may_wait([Step("T2", other), Step("T2", own)])
+
+
+def test_an_anomaly_is_wrong_where_its_level_forbids_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with Cluster(tmp_path, 1, alone) as server:
+        server["n1"].ask(hermitage.TABLE)
+        plays = Plays([server["n1"].place.url], 0)
+        for level in Level:
+            plays.play("p4", level)
+        assert plays.wrong == []
+        assert "2 showed an anomaly that their level allows" in str(plays)
+        monkeypatch.setitem(hermitage.PREVENTED_FROM, "p4", Level.READ_COMMITTED)
+        plays.play("p4", Level.READ_COMMITTED)
+        assert [text.partition(":")[0] for text in plays.wrong] == ["p4 has happened at read committed"]
