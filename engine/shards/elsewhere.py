@@ -13,6 +13,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from ..errors import Error
+from ..sql.sequences import on_shards
 from ..storage import duck
 from ..storage.shard import PREFIX
 from ..types import quote_identifier, quote_string
@@ -43,7 +44,7 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
             duck.execute(own, f"DROP TABLE IF EXISTS {empty_table(table)}")
             try:
                 for sql in statements:
-                    duck.execute(own, sql)
+                    duck.execute(own, on_shards(sql))
             except Error as error:
                 log.warning('table "%s" is shown without its keys: %s', table.name, error)
             else:

@@ -1,7 +1,8 @@
 """Calls of sequences in a text: `nextval('name')` and `setval('name', …)`, found by their lexemes.
 
 A shard cannot draw from a sequence, which is the gateway's. So a default that does is kept there as a call that fails
-and says which one it stands for: `on_shards` writes it so, `at_gateway` reads it back.
+and says which one it stands for: `on_shards` writes it so, `at_gateway` reads it back. Nor can a group of nodes, which
+would take that call for one of its own sequences: it gets another (`in_groups`, `from_groups`).
 """
 
 from __future__ import annotations
@@ -14,8 +15,10 @@ from .names import name_at
 
 _DRAWS = re.compile(r"\b(?:next|set)val\b", re.IGNORECASE)
 _REASON = "only the gateway can draw from it"
-_STAND_IN = re.compile(
-    rf"(?:\"?system\"?\.\"?main\"?\.)?\"?error\"?\('nextval\(((?:[^']|'')*)\): {_REASON}'\)"
+_REASON_IN_GROUPS = "a group of nodes cannot draw from it"
+_STAND_IN, _STAND_IN_IN_GROUPS = (
+    re.compile(rf"(?:\"?system\"?\.\"?main\"?\.)?\"?error\"?\('nextval\(((?:[^']|'')*)\): {reason}'\)")
+    for reason in (_REASON, _REASON_IN_GROUPS)
 )
 
 
@@ -36,10 +39,24 @@ def sequence_names(text: str) -> list[tuple[str, ...]]:
 
 def on_shards(text: str) -> str:
     """The text with each `nextval('name')` replaced by the call that stands for it on a shard."""
+    return _with_stand_ins(text, _REASON)
+
+
+def in_groups(text: str) -> str:
+    """The same for a group of nodes."""
+    return _with_stand_ins(text, _REASON_IN_GROUPS)
+
+
+def from_groups(text: str) -> str:
+    """A definition as its user knows it, from the one that a group has."""
+    return _STAND_IN_IN_GROUPS.sub(lambda found: f"nextval('{found.group(1)}')", text)
+
+
+def _with_stand_ins(text: str, reason: str) -> str:
     pieces: list[str] = []
     end = 0
     for start, behind, literal in _calls(text):
-        message = quote_string(f"nextval({_unquoted(literal)}): {_REASON}")
+        message = quote_string(f"nextval({_unquoted(literal)}): {reason}")
         pieces += [text[end:start], f"system.main.error({message})"]
         end = behind
     return "".join([*pieces, text[end:]])

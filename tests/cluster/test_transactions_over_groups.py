@@ -109,3 +109,19 @@ def test_nothing_is_committed_when_the_primary_has_changed(cluster: Cluster) -> 
             session.execute("COMMIT")
         assert caught.value.sqlstate == "40001"
     assert node.ask(BOTH) == [(0, 0)]
+
+
+def test_all_nodes_draw_from_one_sequence(cluster: Cluster) -> None:
+    primary, node = roles(cluster)
+    primary.ask("CREATE SEQUENCE s")
+    primary.ask("CREATE TABLE numbered (id BIGINT DEFAULT nextval('s'), v INTEGER) ON GROUPS (g1)")
+    for one in (node, primary):
+        one.ask("SELECT count(*) FROM numbered")
+        one.ask("INSERT INTO numbered VALUES (nextval('s'), 0)")
+        with begun(one) as session:
+            session.execute("INSERT INTO numbered (v) VALUES (1)")
+            session.execute("INSERT INTO numbered (v) SELECT 2 FROM range(2)")
+            session.execute("COMMIT")
+    assert node.ask("SELECT id FROM numbered ORDER BY id") == [(number,) for number in range(1, 9)]
+    with pytest.raises(Error, match="cannot draw"):
+        node.ask("SELECT nextval('s') FROM numbered")

@@ -118,7 +118,18 @@ def with_owner_renamed(catalog: Catalog, table: Table, renamed: Table) -> Catalo
 
 
 def dependents_of(gateway: Gateway, sequence: Sequence) -> list[Table]:
-    """The tables that have a default from the sequence, or own it."""
+    """The tables that have a default from the sequence, or own it.
+
+    Raises ProgrammingError if one over groups has: nothing takes that along.
+    """
+    for one in gateway.catalog.grouped.values():
+        if sequence.key in _placed(gateway, sequence_names(" ".join(one.made_by[:1]))):
+            raise ProgrammingError(
+                f'Cannot drop entry "{sequence.name}" because there are entries that depend on it.',
+                sqlstate="2BP01",
+                detail=f'table "{one.table.name}" depends on sequence "{sequence.name}".',
+                hint="DROP that table first, or use ALTER TABLE … ALTER … DROP DEFAULT.",
+            )
     return [
         table
         for table in gateway.catalog.ready_tables()
@@ -134,7 +145,10 @@ def drawn_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequence]:
 
 def _drawn_by_defaults(gateway: Gateway, table: Table) -> set[_Key]:
     found = defaults_of(gateway.instance, table)
-    names = [name for default in found for name in sequence_names(at_gateway(default))]
+    return _placed(gateway, [name for default in found for name in sequence_names(at_gateway(default))])
+
+
+def _placed(gateway: Gateway, names: Iterable[tuple[str, ...]]) -> set[_Key]:
     placed = [gateway.schema_and_name(name) for name in names]
     return {(schema.lower(), name.lower()) for schema, name in placed}
 

@@ -27,6 +27,7 @@ from ...errors import Error, NotSupportedError, OperationalError
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.declared_types import as_duckdb
+from ...sql.sequences import in_groups
 from ...sql.statement import Statement
 from ...storage import interruption
 from ..context import Context
@@ -112,7 +113,7 @@ def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_
         for group in groups:
             try:
                 if is_new or not _has_changed(sessions, group, one):
-                    sessions.execute(group, change.sql).close()
+                    sessions.execute(group, in_groups(change.sql)).close()
             except Error as error:
                 if _is_lost(error):
                     raise _unfinished(group, error) from None

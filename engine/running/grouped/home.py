@@ -66,9 +66,11 @@ def takes_part(context: Context) -> bool:
     )
 
 
+def is_primary(context: Context) -> bool:
+    """Whether this node makes the changes of the database, as one does that is in no cluster."""
+    return context.gateway.cluster is None or context.gateway.cluster.is_primary
+
+
 def may_lag(context: Context) -> bool:
     """Whether the session has agreed to read what this node has, rather than ask the primary."""
-    cluster = context.gateway.cluster
-    return (
-        cluster is not None and not cluster.is_primary and context.reads.consistency is not Consistency.STRONG
-    )
+    return not is_primary(context) and context.reads.consistency is not Consistency.STRONG

@@ -3,6 +3,7 @@
 A VALUES list whose rows belong to one group goes there as it stands. All other rows are computed here, with those
 defaults that decide on the group or could differ between groups, and are dealt out (`loading.py`).
 Promises: what DuckDB would say of the statement is said before a row moves; all rows are inserted, or none.
+Leaves to others: values from sequences (`numbering.py`).
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ from ..files.reading_files import reading_files
 from .changing import Done, begin, change_in, check_steady
 from .known_inserts import KnownInserts
 from .loading import GroupLoad, Turns, load
+from .numbering import check_may_draw, left_to_sequences, numbered, with_values, without_defaults
 from .sessions import GroupSessions
 
 
@@ -65,6 +67,10 @@ def insert(
             hint="Delete the row, and insert it with the other key.",
         )
     described = described_columns(context.gateway, table.table, empty_table(table.table))
+    if parts.is_values and (drawn := with_values(context, described, parts, text)) != text:
+        return insert(context, sessions, table, statement.in_words(drawn), parameters)
+    if parts.is_values or HANDED_IN in text:  # Other rows come from a query, which runs where it can draw.
+        check_may_draw(context, text)
     group = only_group(context, table, described, parts, text, parameters)
     if group is not None:
         known.learn(sql, table, described)
@@ -103,11 +109,14 @@ def copy(
         if parts is None:
             raise NotSupportedError("this form of COPY is not understood for a table over groups")
         check_parameters(text, given)
+        omitted = left_to_sequences(described, parts.columns)
+        described = without_defaults(described, omitted)
         with numbered_from(readable.text):
             rows = copied_rows(connections, table.table, described, text, parts, given)
         with at_position(None), telling_rejects(connections, table.table, rows.options):
             job = GroupLoad(table, rows.columns, rows.query, given, is_here=True)
-            return _load(context, sessions, job, "COPY")
+            with numbered(context, job, omitted) as whole:
+                return _load(context, sessions, whole, "COPY")
 
 
 def _deal_out(
@@ -135,10 +144,13 @@ def _deal_out(
         if not statement.names_files:  # They may need a copy first, which whoever reads them makes.
             check(connection, target, parameters)
         parts = _named(context, parts, parameters)
+    omitted = left_to_sequences(described, parts.columns)
+    columns = without_defaults(described, omitted).insertable
     with at_position(None):
         given = given_columns(table.table, columns, parts, unsteady)
         rows = cast_query(given, columns, parts)
-        return _load(context, sessions, job(given, rows, is_here=HANDED_IN in rows), "INSERT 0", parts)
+        with numbered(context, job(given, rows, is_here=HANDED_IN in rows), omitted) as whole:
+            return _load(context, sessions, whole, "INSERT 0", parts)
 
 
 def _named(context: Context, parts: InsertParts, parameters: Parameters) -> InsertParts:

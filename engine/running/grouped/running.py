@@ -20,8 +20,10 @@ from ..files.reading_files import reading_files
 from . import altering, changing, committing, ending, inserting, locking, merging, reading, tables
 from .explaining import explain
 from .feeding import run_fed
+from .home import is_primary
 from .known_inserts import KnownInserts
 from .naming import EXPLAINS, named, target_of
+from .numbering import check_may_draw
 from .sessions import GroupSessions, sessions_of
 from .views import with_views
 
@@ -99,6 +101,7 @@ def run(
         return run_fed(context, statement, parameters)
     try:
         if statement.kind is StatementKind.QUERY:
+            check_may_draw(context, statement.text)
             if not statement.names_files:
                 return reading.run_query(context, sessions, found, statement.text, parameters)
             with reading_files(context, statement, parameters) as (readable, given):
@@ -151,6 +154,8 @@ def _change(
         transaction.check_may_write(statement.kind.value.upper())
         result = _changed(context, sessions, statement, parameters, found)
         if transaction.implicit:
+            if context.gateway.sequences.may_draw(statement.text) and is_primary(context):
+                context.gateway.sequences.settle()  # Before the values are out.
             committing.commit_groups(context, sessions, transaction)
         return result
 

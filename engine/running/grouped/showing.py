@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...sql.sequences import from_groups
 from ...types import Column, quote_identifier, quote_string
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ def made_by(sessions: GroupSessions, group: str, table: Table) -> tuple[str, ...
             text = f"COMMENT ON TABLE {target} IS {quote_string(text)}"
         elif part == 4:
             text = f"COMMENT ON COLUMN {target}.{quote_identifier(name)} IS {quote_string(text)}"
-        statements.append(str(text))
+        statements.append(from_groups(str(text)))
     return tuple(statements)
 
 

@@ -25,6 +25,7 @@ from ...sql.clauses import CreateTable, parse_create_table
 from ...sql.declared_types import as_duckdb
 from ...sql.fingerprint import number_parameters
 from ...sql.lexer import significant
+from ...sql.sequences import in_groups
 from ...sql.several import dropped_names
 from ...sql.statement import Statement
 from ...types import Parameters, quote_identifier
@@ -138,7 +139,7 @@ def _create(context: Context, made: CreateTable, parameters: Parameters) -> Resu
                 group, f"DROP TABLE IF EXISTS {target}"
             ).close()  # A DROP may have missed this group.
             sessions.execute(
-                group, f"CREATE TABLE {target} {made.columns_sql} {_within(strategy, shards)}"
+                group, f"CREATE TABLE {target} {in_groups(made.columns_sql)} {_within(strategy, shards)}"
             ).close()
         places = groups
         if strategy.kind != "reference":

@@ -98,7 +98,8 @@ def find_create_table(state: ClientState, sql: str) -> Statement | None:
     parts = sorted([*types, *_own_parts(words.lexemes, opening)], key=lambda part: part.start)
     if not parts and not is_unlogged:
         return None
-    is_there = may_exist and state.session.context.gateway.find_table(home_of(state, name)) is not None
+    gateway, full = state.session.context.gateway, home_of(state, name)
+    is_there = may_exist and (gateway.find_table(full) or gateway.find_grouped(full)) is not None
     return CreateTable(state, sql, name, parts, is_there=is_there)
 
 
