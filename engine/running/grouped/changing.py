@@ -1,7 +1,7 @@
 """Changes of tables whose shards are groups.
 
 An UPDATE or DELETE goes as it stands to each group that can have matching rows. What queries in it read elsewhere is
-brought along (`answering.py`).
+brought along (`answering.py`), and rows whose shard key changes move on (`rekeying.py`).
 Promises: all groups make the change or none; it is a part of the session's transaction.
 Leaves to others: new rows (`inserting.py`), the commit (`committing.py`), all that a group does with its rows.
 """
@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from ...catalog.grouped import groups_for, planned_over
 from ...catalog.model import GroupedTable
@@ -28,6 +29,7 @@ from ..changing.unsteady import unsteady_call
 from ..context import Context
 from .answering import MARK, bring, drop, taken_out
 from .moments import enter
+from .rekeying import move_strays
 from .sessions import GroupSessions
 
 
@@ -73,17 +75,24 @@ def change_rows(
         raise _reads_others()
     target = next((one for one in tables if one.table.name.lower() == parts.target[-1].lower()), tables[0])
     key = {name.lower() for name in target.table.shard_key}
-    if any(column.lower() in key for clause in parts.clauses for column in clause.columns or ()):
-        raise NotSupportedError(
-            "the shard key of a table over groups cannot be changed: the row would move",
-            hint="Delete the row, and insert it with the other key.",
-        )
+    moves = any(column.lower() in key for clause in parts.clauses for column in clause.columns or ())
     done = Done(target.table.is_reference)
     if done.is_copied:
         check_steady(text)
+
+    def change(groups: Sequence[str], sql: str, parameters: Parameters) -> None:
+        if not moves:
+            change_in(groups, context, sessions, sql, parameters, done)
+            return
+        for group in groups:
+            begin(context, sessions, group)
+            done.add(sessions.execute(group, sql, parameters))
+        if done.count:
+            move_strays(context, sessions, target, groups, partial(begin, context, sessions))
+
     groups = _groups_that_change(context, tables, text, parameters)
     if groups is not None:
-        change_in(groups, context, sessions, sql, parameters, done)
+        change(groups, sql, parameters)
         return done.result(parts.verb)
     text, asked = taken_out(text)
     groups = _groups_that_change(context, [target], text, parameters) if asked else None
@@ -92,7 +101,7 @@ def change_rows(
     try:
         for one in asked:
             bring(context, sessions, one, parameters, groups)
-        change_in(groups, context, sessions, text, parameters_in(text, parameters), done)
+        change(groups, text, parameters_in(text, parameters))
     except ProgrammingError as error:
         if error.message.startswith("Referenced "):  # Perhaps it names a column of the changed row.
             raise _reads_others(error.message) from None

@@ -126,7 +126,6 @@ def test_one_group_that_refuses_undoes_all(session: Session, groups: dict[str, D
 @pytest.mark.parametrize(
     "sql",
     [
-        "UPDATE t SET id = 5 WHERE id = 6",
         "UPDATE t SET v = a FROM here WHERE a = id",
         "UPDATE t SET v = (SELECT max(a) FROM here WHERE a < t.id)",
         "INSERT INTO t (id, v) VALUES (5, 1) ON CONFLICT DO UPDATE SET id = 6",
