@@ -166,7 +166,7 @@ def test_savepoints_levels_and_chains_go_along(node: Node, replica: Session) -> 
     replica.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
     replica.execute("SAVEPOINT a")
     replica.execute("INSERT INTO t VALUES (4, 'd')")
-    assert node.sent[:2] == ["BEGIN ISOLATION LEVEL SERIALIZABLE READ WRITE", "SAVEPOINT a"]
+    assert node.sent[:2] == ["BEGIN ISOLATION LEVEL SERIALIZABLE READ WRITE", 'SAVEPOINT "a"']
     assert error_of(replica, "INSERT INTO t VALUES (4, 'again')").sqlstate == "23505"
     replica.execute("ROLLBACK TO a")
     replica.execute("INSERT INTO t VALUES (5, 'e')")
