@@ -24,6 +24,7 @@ from .home import is_primary
 from .known_inserts import KnownInserts
 from .naming import EXPLAINS, named, target_of
 from .numbering import check_may_draw
+from .own_types import written_out
 from .sessions import GroupSessions, sessions_of
 from .views import with_views
 
@@ -87,6 +88,8 @@ def run(
     if not found:
         return None
     context.connections.transactions.check_usable()
+    if known is None and (text := written_out(context.gateway, statement.text)) != statement.text:
+        statement = statement.in_words(text)
     if statement.kind in _DEFINES:
         return _define(context, statement, found, run_here)
     found = altering.settled(context, found)

@@ -34,6 +34,7 @@ from ..context import Context
 from ..defining.shape import shape_of, strategy_of
 from .asking import DECISIONS
 from .naming import find
+from .own_types import written_out
 from .placing import groups_for
 from .sessions import GroupSessions, sessions_of
 from .showing import made_by
@@ -129,6 +130,7 @@ def _create(context: Context, made: CreateTable, parameters: Parameters) -> Resu
     )
     sessions = sessions_of(context)
     target = ".".join(map(quote_identifier, (schema, name)))
+    columns = in_groups(written_out(gateway, made.columns_sql, is_columns=True))
     new = {Stray(group, schema, name) for group in groups}
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
@@ -138,9 +140,7 @@ def _create(context: Context, made: CreateTable, parameters: Parameters) -> Resu
             sessions.execute(
                 group, f"DROP TABLE IF EXISTS {target}"
             ).close()  # A DROP may have missed this group.
-            sessions.execute(
-                group, f"CREATE TABLE {target} {in_groups(made.columns_sql)} {_within(strategy, shards)}"
-            ).close()
+            sessions.execute(group, f"CREATE TABLE {target} {columns} {_within(strategy, shards)}").close()
         places = groups
         if strategy.kind != "reference":
             places = tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
