@@ -2,26 +2,37 @@
 
     UPDATE t SET v = (SELECT max(a) FROM other)    becomes    UPDATE t SET v = (SELECT * FROM temp."duckraft answer …")
 
+Where such a query names a column of the changed row, or a table is joined, the tables are brought whole instead. A
+change of a table that is not over groups gets what it reads of groups in the same two ways.
 Promises: memory is bounded; nothing is left in the groups when `drop` was called.
-Leaves to others: queries that name columns of the changed row, which are refused (`changing.py`).
+Leaves to others: the change itself (`changing.py`).
 """
 
 from __future__ import annotations
 
 import uuid
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 
+from ...catalog.grouped import planned_over
+from ...errors import Error, NotSupportedError
 from ...gateway.connections.transport import arrived
+from ...planner.analysis import analyse
+from ...results.result import Result
+from ...results.row_source import BATCH_ROWS
+from ...sql.fingerprint import number_parameters
 from ...sql.parameters import parameters_in
 from ...sql.reader import Reader
+from ...storage import duck
 from ...storage.rows import HANDED_IN, parts
 from ...types import Parameters, quote_identifier
+from ..changing.temporary import note_temporaries
 from ..context import Context
 from .feeding import answer
 from .loading import without_views
-from .sessions import GroupSessions
+from .naming import read_in
+from .sessions import GroupSessions, groups_of
 
 MARK = "duckraft answer "
 """How the names of the temporary tables begin."""
@@ -46,11 +57,65 @@ def taken_out(text: str) -> tuple[str, list[Asked]]:
             index += 1
             continue
         start, end = reader.lexemes[index].end, reader.lexemes[behind].start
-        one = Asked(text[start:end], f"temp.{quote_identifier(f'{MARK}{uuid.uuid4().hex}')}")
+        one = Asked(text[start:end], _new_name())
         pieces += [text[position:start], f"SELECT * FROM {one.table}"]
         asked.append(one)
         position, index = end, behind + 1
     return "".join([*pieces, text[position:]]), asked
+
+
+def _new_name() -> str:
+    return f"temp.{quote_identifier(f'{MARK}{uuid.uuid4().hex}')}"
+
+
+def stand_alone(context: Context, asked: Sequence[Asked], parameters: Parameters) -> bool:
+    """Whether these queries can run without their change. Running them to find out would fail the transaction."""
+    with context.binder.given(parameters) as binder:
+        return all(binder.describe(one.query) is not None for one in asked)
+
+
+def tables_taken_out(context: Context, text: str, *, with_others: bool) -> tuple[str, list[Asked]]:
+    """A change that reads temporary tables in the place of those over groups, but for its target, and their queries.
+
+    with_others: and in the place of the tables of this database.
+    """
+    catalog = planned_over(
+        context.gateway.catalog, groups_of(context), context.temporaries, with_others=with_others
+    )
+    analysis = analyse(text, catalog)
+    refs = [] if analysis is None else [ref for ref in analysis.refs if ref.node is not analysis.root.this]
+    asked: dict[tuple[str, str], Asked] = {}
+    for ref in sorted(refs, key=lambda ref: -ref.start):
+        name = quote_identifier(ref.table.name)
+        whole = f"SELECT * FROM {quote_identifier(ref.table.schema)}.{name}"
+        one = asked.setdefault(ref.table.key, Asked(whole, _new_name()))
+        text = f"{text[: ref.start]}{one.table}{'' if ref.has_alias else f' AS {name}'}{text[ref.end :]}"
+    return text, list(asked.values())
+
+
+def change_here(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Run a change that reads tables over groups, and whose target is none. Raises errors.Error."""
+    numbered = number_parameters(sql)
+    text, asked = taken_out(numbered)
+    if not stand_alone(context, asked, parameters) or read_in(context, text, is_change=True):
+        text, asked = tables_taken_out(context, numbered, with_others=False)
+    if read_in(context, text, is_change=True):
+        raise NotSupportedError(
+            "this change cannot read tables over groups", hint="Put their rows into a temporary table first."
+        )
+    try:
+        for one in asked:
+            made = f"CREATE TEMP TABLE {one.table.removeprefix('temp.')} AS {one.query}"
+            context.run(made, parameters_in(one.query, parameters)).close()
+        result = context.run(text, parameters_in(text, parameters))
+        if not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
+        return result
+    finally:
+        for one in asked:
+            duck.drop_table(context.connections.gateway, one.table)
+        with suppress(Error):  # The end of a transaction that has failed tells them anew.
+            note_temporaries(context)
 
 
 def bring(

@@ -14,7 +14,7 @@ from functools import partial
 
 from ...catalog.grouped import groups_for, planned_over
 from ...catalog.model import GroupedTable
-from ...errors import NotSupportedError, ProgrammingError
+from ...errors import NotSupportedError
 from ...planner.analysis import analyse
 from ...planner.colocation import aligned
 from ...planner.conditions import collect
@@ -27,7 +27,7 @@ from ...sql.parameters import parameters_in
 from ...types import Parameters, Row
 from ..changing.unsteady import unsteady_call
 from ..context import Context
-from .answering import MARK, bring, drop, taken_out
+from .answering import MARK, bring, drop, stand_alone, tables_taken_out, taken_out
 from .moments import enter
 from .rekeying import move_strays
 from .sessions import GroupSessions
@@ -94,18 +94,19 @@ def change_rows(
     if groups is not None:
         change(groups, sql, parameters)
         return done.result(parts.verb)
-    text, asked = taken_out(text)
-    groups = _groups_that_change(context, [target], text, parameters) if asked else None
+    numbered, (text, asked) = text, taken_out(text)
+    groups = None
+    if asked and stand_alone(context, asked, parameters):
+        groups = _groups_that_change(context, [target], text, parameters)
+    if groups is None:
+        text, asked = tables_taken_out(context, numbered, with_others=True)
+        groups = _groups_that_change(context, [target], text, parameters)
     if groups is None:
         raise _reads_others()
     try:
         for one in asked:
             bring(context, sessions, one, parameters, groups)
         change(groups, text, parameters_in(text, parameters))
-    except ProgrammingError as error:
-        if error.message.startswith("Referenced "):  # Perhaps it names a column of the changed row.
-            raise _reads_others(error.message) from None
-        raise
     finally:
         drop(sessions, asked, groups)
     return done.result(parts.verb)
@@ -131,11 +132,10 @@ def _groups_that_change(
     return [groups[place] for place in sorted({target.table.placements[n] for n in route.shards or (0,)})]
 
 
-def _reads_others(detail: str | None = None) -> NotSupportedError:
+def _reads_others() -> NotSupportedError:
     return NotSupportedError(
-        "a change over groups can join the rows of reference tables, and of tables by the shard key",
-        hint="Put others into a query in parentheses that names no column of the changed row, or use MERGE.",
-        detail=detail,
+        "a change over groups can join tables of the database, and no views, temporary tables or files",
+        hint="Put these into a query in parentheses that names no column of the changed row, or use MERGE.",
     )
 
 

@@ -14,15 +14,17 @@ from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.lexer import significant
 from ...sql.statement import Statement
+from ...sql.target import name_of_target
 from ...types import Parameters
 from ..context import Context
 from ..files.reading_files import reading_files
 from . import altering, changing, committing, ending, inserting, locking, merging, reading, tables
+from .answering import change_here
 from .explaining import explain
 from .feeding import run_fed
 from .home import is_primary
 from .known_inserts import KnownInserts
-from .naming import EXPLAINS, named, target_of
+from .naming import EXPLAINS, find, named, target_of
 from .numbering import check_may_draw
 from .own_types import written_out
 from .sessions import GroupSessions, sessions_of
@@ -49,6 +51,7 @@ _CHANGES = frozenset(
         StatementKind.ROW_LOCKS,
     }
 )
+_CHANGES_IN_PLACE = frozenset({StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 _DEFINES = frozenset(
     {StatementKind.DROP, StatementKind.ALTER, StatementKind.CREATE_INDEX, StatementKind.COMMENT}
 )
@@ -102,6 +105,8 @@ def run(
         statement.kind in _FED and target_of(context, statement) is None
     ):
         return run_fed(context, statement, parameters)
+    if statement.kind in _CHANGES_IN_PLACE and _has_target_here(context, statement):
+        return change_here(context, statement.text, parameters)
     try:
         if statement.kind is StatementKind.QUERY:
             check_may_draw(context, statement.text)
@@ -122,6 +127,11 @@ def run(
         f"{statement.kind.value.upper()} does not take a table over groups yet",
         hint="Queries, changes of rows and of definitions do.",
     )
+
+
+def _has_target_here(context: Context, statement: Statement) -> bool:
+    name = name_of_target(statement.text)
+    return name is not None and find(context, name) is None
 
 
 def _define(

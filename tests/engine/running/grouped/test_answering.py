@@ -11,6 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.running.grouped.sessions import sessions_of
 from duckraft.engine.session import Session
+from tests.engine.running.grouped.both import opened
 
 LEFT = "SELECT count(*) FROM duckdb_tables() WHERE temporary"
 
@@ -46,3 +47,29 @@ def test_no_rows_are_left_in_the_groups(session: Session, groups: dict[str, Data
         session.execute("DELETE FROM t WHERE id = (SELECT id FROM t)")
     for group in groups:
         assert sessions_of(session.context).execute(group, LEFT).fetchall() == [(0,)]
+
+
+@pytest.mark.parametrize("begin", [False, True])
+def test_changes_read_tables_of_either_kind_by_the_changed_row(begin: bool) -> None:
+    with opened("east", "west") as both:
+        both.create("t", "(id BIGINT PRIMARY KEY, v INTEGER)", "ON GROUPS (east, west)")
+        both.create("here", "(a BIGINT PRIMARY KEY, w INTEGER)", "SHARD BY HASH (a)")
+        if begin:
+            both.session.execute("BEGIN")
+        for sql, parameters in [
+            ("INSERT INTO t SELECT range, range % 4 FROM range(12)", None),
+            ("INSERT INTO here SELECT range * 2, range FROM range(9)", None),
+            ("UPDATE t SET v = (SELECT max(a) FROM here WHERE a < t.id + ?)", [1]),
+            ("UPDATE t SET v = v + w FROM here WHERE a = id", None),
+            ("DELETE FROM t WHERE EXISTS (FROM t AS later WHERE later.id = t.id + 1 AND later.v = 15)", None),
+            ("UPDATE here SET w = (SELECT sum(v) FROM t WHERE id > ?) WHERE a > ?", [3, 10]),
+            ("UPDATE here SET w = (SELECT count(*) FROM t WHERE id < a) WHERE a < 8", None),
+            ("DELETE FROM here USING t WHERE id = a AND v < 4", None),
+            ("MERGE INTO here USING t ON a = id WHEN NOT MATCHED THEN INSERT VALUES (id, v)", None),
+        ]:
+            both.change(sql, parameters)
+            both.check("FROM t UNION ALL SELECT -a - 1, w FROM here")
+        assert not both.session.context.temporaries
+        if begin:
+            both.session.execute("COMMIT")
+        assert both.temporaries() == []

@@ -126,15 +126,15 @@ def test_one_group_that_refuses_undoes_all(session: Session, groups: dict[str, D
 @pytest.mark.parametrize(
     "sql",
     [
-        "UPDATE t SET v = a FROM here WHERE a = id",
-        "UPDATE t SET v = (SELECT max(a) FROM here WHERE a < t.id)",
+        "UPDATE t SET v = a FROM shown WHERE a = id",
+        "UPDATE t SET v = (SELECT max(a) FROM shown WHERE a < t.id)",
         "INSERT INTO t (id, v) VALUES (5, 1) ON CONFLICT DO UPDATE SET id = 6",
     ],
 )
 def test_what_cannot_be_done_is_refused_and_changes_nothing(
     session: Session, groups: dict[str, Database], sql: str
 ) -> None:
-    session.execute("CREATE TABLE here (a INTEGER)")
+    session.execute("CREATE VIEW shown AS SELECT 1 AS a")
     before = counts(groups)
     with pytest.raises(NotSupportedError):
         session.execute(sql)

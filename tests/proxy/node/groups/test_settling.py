@@ -1,0 +1,34 @@
+"""A node ends what a coordinator has left prepared in its own database."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from duckraft.engine.errors import OperationalError
+from duckraft.engine.running.grouped import asking, committing
+from duckraft.proxy.node.groups import settling
+from tests.engine.gateway.support import rows
+from tests.engine.running.grouped.bank import bank, transfer
+from tests.engine.running.support import until
+
+
+def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest.MonkeyPatch) -> None:
+    def is_away(*_: object, **__: object) -> None:
+        raise OperationalError("there is no primary", sqlstate="57P03")
+
+    monkeypatch.setattr(settling, "INTERVAL_S", 0.01)
+    monkeypatch.setattr(settling, "settle_group", partial(committing.settle_group, older_than_s=0))
+    with bank() as home:
+        session = home.session()
+        with monkeypatch.context() as patched:
+            patched.setattr(asking, "_end", is_away)
+            transfer(session, "till", "e")
+        assert "cannot be seen yet" in session.take_notices()[0].message
+        assert rows(session, "SELECT cash FROM till") == [(100,)]
+        upkeep = settling.Settling(home)
+        try:
+            until(lambda: rows(session, "SELECT cash FROM till") == [(90,)])
+        finally:
+            upkeep.close()
