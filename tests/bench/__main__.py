@@ -7,12 +7,13 @@ from pathlib import Path
 
 import click
 
-from tests.cluster.trouble import Fault
+from tests.cluster.trouble import OF_A_PROCESS, Fault
 
 from . import (
     contention,
     failover,
     flood,
+    group_failover,
     groups,
     larger,
     load,
@@ -315,6 +316,7 @@ def nodes_command(iterations: int, busy: bool) -> None:
 
 @main.command("failover")
 @click.option("--rounds", default=100, show_default=True, type=click.IntRange(min=2))
+@click.option("--groups", "count", type=click.IntRange(min=1), help="Strike the primaries of so many groups.")
 @click.option(
     "--fault", type=click.Choice([fault.value for fault in Fault]), default="kill", show_default=True
 )
@@ -325,10 +327,14 @@ def nodes_command(iterations: int, busy: bool) -> None:
 @click.option("--etcd", is_flag=True, help="Coordinate by an etcd, which is killed each time, too.")
 @click.pass_context
 def failover_command(
-    context: click.Context, rounds: int, fault: str, clients: int, mode: str, etcd: bool
+    context: click.Context, rounds: int, count: int | None, fault: str, clients: int, mode: str, etcd: bool
 ) -> None:
     """Let the primary of three nodes fail, again and again."""
-    context.exit(0 if failover.run(rounds, Fault(fault), clients, mode, over_etcd=etcd) else 1)
+    if count is None:
+        context.exit(0 if failover.run(rounds, Fault(fault), clients, mode, over_etcd=etcd) else 1)
+    if etcd or fault not in OF_A_PROCESS:
+        raise click.UsageError("the primary of a group is killed or paused, and has no etcd")
+    context.exit(0 if group_failover.run(rounds, Fault(fault), clients, mode, count) else 1)
 
 
 @main.command("flood")

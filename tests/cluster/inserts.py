@@ -133,7 +133,7 @@ class Inserts:
 
     def mark(self) -> dict[int, int]:
         """For each client, the number that it sends next."""
-        return {client.number: len(client.told) + 1 for client in self.clients}
+        return {client.number: len(client.sent_s) for client in self.clients}
 
     def first_acknowledged(self, mark: Mapping[int, int], nodes: Collection[str], timeout_s: float) -> float:
         """When the first insert was acknowledged that was sent after `mark` and through one of these nodes.

@@ -53,7 +53,7 @@ def test_the_audit_finds_what_is_wrong(
 
 
 def test_the_first_insert_counts_that_was_sent_after_the_mark_through_these_nodes(told: Inserts) -> None:
-    assert told.mark() == {0: 5, 1: 2}
+    assert told.mark() == {0: 4, 1: 1}
     assert told.first_acknowledged({0: 0, 1: 0}, ["n1", "n2"], 1) == 100.0
     assert told.first_acknowledged({0: 1, 1: 0}, ["n1", "n2"], 1) == 103.0
     with pytest.raises(TimeoutError):
