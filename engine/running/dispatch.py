@@ -61,6 +61,14 @@ def _change_roles(context: Context, statement: Statement, parameters: Parameters
     return change_roles(context, statement, parameters)
 
 
+def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if context.gateway.groups is None and not context.gateway.catalog.grouped:
+        return definitions.define(context, statement, parameters)
+    from .grouped.tables import create  # Late: few databases have groups.
+
+    return create(context, statement, parameters)
+
+
 _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.QUERY: queries.run_query,
     StatementKind.EXPLAIN: explaining.explain,
@@ -78,7 +86,7 @@ _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.MERGE: changes.change,
     StatementKind.TRUNCATE: truncating.truncate,
     StatementKind.COPY_FROM: changes.change,
-    StatementKind.CREATE_TABLE: definitions.define,
+    StatementKind.CREATE_TABLE: _create_table,
     StatementKind.CREATE_DEFINITION: definitions.define,
     StatementKind.CREATE_INDEX: definitions.define,
     StatementKind.CREATE_SEQUENCE: definitions.define,

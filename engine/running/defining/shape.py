@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise, takewhile
 from typing import Any
@@ -21,7 +22,7 @@ from ...sql.constraints import items_of
 from ...sql.lexer import matching_parenthesis, significant
 from ...sql.sequences import on_shards
 from ...storage import duck
-from ...types import Parameters, quote_identifier
+from ...types import Column, Parameters, quote_identifier
 from ..changing.unsteady import unsteady_call
 from .foreign_keys import parents_of
 
@@ -64,6 +65,13 @@ def shape_of(
         return shape
     finally:
         duck.drop_table(connection, f"temp.{_SCRATCH}")
+
+
+def column_list(columns: Sequence[Column], collations: Sequence[tuple[str, str]]) -> str:
+    """The parenthesis of a CREATE TABLE that makes these columns of a query."""
+    collated = {name: f" COLLATE {collation}" for name, collation in collations}
+    listed = (f"{quote_identifier(one.name)} {one.type}{collated.get(one.name, '')}" for one in columns)
+    return f"({', '.join(listed)})"
 
 
 def _collations(connection: duck.Connection) -> tuple[tuple[str, str], ...]:

@@ -17,13 +17,13 @@ from itertools import zip_longest
 
 from ...admin.clustered import cluster_of
 from ...catalog.definition import Shape, placements_for
-from ...catalog.model import Catalog, Table, TableState
+from ...catalog.model import Catalog, GroupedTable, Table, TableState
 from ...catalog.model import Sequence as SequenceOfCatalog
 from ...errors import Error, NotSupportedError, ProgrammingError
 from ...gateway.composed import numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.names import REPLACEMENT, check_name, full_type_names
+from ...gateway.names import REPLACEMENT, full_type_names
 from ...results.result import Result
 from ...sharding import Strategy
 from ...shards.definitions import is_on
@@ -41,8 +41,9 @@ from .constraint_names import some_names
 from .declaring import copied_columns, with_declared
 from .foreign_keys import check_foreign_keys, check_is_not_parent
 from .kept_keys import with_keys, without_keys, without_keys_to
+from .over_groups import given_up, is_wanted
 from .replicating import checked_mode
-from .shape import shape_of, strategy_of
+from .shape import column_list, shape_of, strategy_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,9 +80,8 @@ def create_table(
             create, clauses = without_keys(create)
         schema, name = gateway.schema_and_name(create.name)
         existing = gateway.catalog.table(schema, name)
-        if existing is not None and create.if_not_exists:
-            return Result((), "CREATE TABLE")
-        check_name(gateway, schema, name, or_replace=create.or_replace)
+        if not is_wanted(gateway, create):
+            return created(None)
         if existing is not None:
             check_is_not_parent(gateway, [existing])
         shape = shape_of(gateway, connections, create, parameters)
@@ -101,6 +101,8 @@ def create_table(
             )
         gateway.shard_files.ensure(table.placements)
         creation = _Creation(gateway, connections, create, parameters, collations=shape.collations)
+        if (over_groups := gateway.catalog.grouped.get(table.key)) is not None:
+            return _replace_over_groups(creation, over_groups, table)
         if existing is None:
             return _build(creation, table)
         return _replace(creation, existing, table)
@@ -239,7 +241,7 @@ def _build(creation: _Creation, table: Table) -> Result:
         gateway.views.hide(table)
         _take_back(gateway, table, error)
         raise
-    return _created(count)
+    return created(count)
 
 
 def _replace(creation: _Creation, existing: Table, table: Table) -> Result:
@@ -257,7 +259,23 @@ def _replace(creation: _Creation, existing: Table, table: Table) -> Result:
         _take_back(gateway, aside, error)
         raise
     finish_replacement(gateway, existing, aside)
-    return _created(count)
+    return created(count)
+
+
+def _replace_over_groups(creation: _Creation, existing: GroupedTable, table: Table) -> Result:
+    """The same for an old table over groups: no shard has its name, so one change of the catalog does it."""
+    gateway = creation.gateway
+    gateway.catalogs.publish(gateway.catalog.with_table(table))
+    try:
+        count = _make(creation, table)
+        ready = replace(table, state=TableState.READY)
+        gateway.catalogs.publish(given_up(gateway.catalog, existing).with_table(ready))
+    except BaseException as error:
+        _take_back(gateway, table, error)
+        raise
+    gateway.views.hide_over_groups(existing)
+    gateway.views.show(table)
+    return created(count)
 
 
 def _take_back(gateway: Gateway, table: Table, failure: BaseException) -> None:
@@ -273,12 +291,7 @@ def _make(creation: _Creation, table: Table) -> int | None:
     gateway, connections, create = creation.gateway, creation.connections, creation.create
     columns = full_type_names(gateway, on_shards(create.columns_sql))
     if create.query is not None and not creation.keeps_columns:
-        collated = {name: f" COLLATE {collation}" for name, collation in creation.collations}
-        listed = ", ".join(
-            f"{quote_identifier(column.name)} {column.type}{collated.get(column.name, '')}"
-            for column in table.columns
-        )
-        columns = f"({listed})"
+        columns = column_list(table.columns, creation.collations)
     with connections.transactions.atomic(table.homes) as writers:
         for number in range(table.strategy.shard_count):
             home = table.placements[number]
@@ -296,7 +309,8 @@ def _make(creation: _Creation, table: Table) -> int | None:
         return load(connections, by_shard, job).count
 
 
-def _created(count: int | None) -> Result:
+def created(count: int | None) -> Result:
+    """The result of a CREATE TABLE. count: of the rows that its query gave; None if it has none."""
     if count is None:
         return Result((), "CREATE TABLE")
     return Result((), f"SELECT {count}", rowcount=count)
@@ -317,4 +331,4 @@ def _create_elsewhere(
         )
     connection = duck.execute(connections.gateway, create.without_storage(sql), parameters)
     counted = duck.guarded(connection.fetchall) if create.query is not None else []
-    return _created(counted[0][0] if counted else None)
+    return created(counted[0][0] if counted else None)

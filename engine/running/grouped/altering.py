@@ -33,6 +33,7 @@ from ...storage import interruption
 from ..context import Context
 from ..defining.declaring import with_declared
 from .alterations import check, renamed_column, renamed_table, undoing
+from .replacing import finish_replacement, renaming
 from .sessions import GroupSessions, sessions_of
 from .showing import made_by, shape_in
 from .tables import sweep
@@ -107,6 +108,9 @@ def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_
     """Go on from step 3. is_new: no group has made the change yet. Raises errors.Error, _RefusedError if not new."""
     groups, change = sorted(set(one.groups)), one.change
     if change is None:
+        return
+    if change == renaming(one.table):
+        finish_replacement(gateway, sessions, one)
         return
     refused: Error | None = None
     if not change.is_undone:

@@ -135,7 +135,8 @@ def _query_in(context: Context, statement: Statement) -> str:
             parts = parse_copy_to(statement.text)
             return "" if parts is None else parts.query
         case StatementKind.CREATE_TABLE:
-            return parse_create_table(number_parameters(statement.text)).query or ""
+            made = parse_create_table(number_parameters(statement.text))
+            return (made.query or "") if made.with_data else ""
         case kind if kind in _CHANGES_ROWS:
             return statement.text
         case _:

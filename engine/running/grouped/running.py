@@ -78,10 +78,6 @@ def run(
     if statement.kind is StatementKind.TRANSACTION:
         is_ours = parameters is None and ending.is_about_groups(context, statement)
         return ending.transact(context, statement) if is_ours else None
-    if statement.kind is StatementKind.CREATE_TABLE:
-        made = tables.create(context, statement, parameters)
-        if made is not None:
-            return made
     if not context.gateway.catalog.grouped:
         return None
     known = context.gateway.shared(KnownInserts).find(context, statement.text, parameters)
@@ -101,7 +97,7 @@ def run(
         for group in sorted(set(found[0].groups)):
             sessions.execute(group, statement.text, parameters).close()
         return Result((), significant(statement.text)[0].upper)
-    if statement.kind is StatementKind.COPY_TO or (
+    if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE) or (
         statement.kind in _FED and target_of(context, statement) is None
     ):
         return run_fed(context, statement, parameters)

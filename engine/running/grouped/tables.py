@@ -2,9 +2,12 @@
 
 Each group gets a table of that name, sharded there by the same key over the shards of the group.
 What a group may have while the catalog does not name it is noted before it is made, and before it is dropped
-(`Catalog.strays`). Where that is left, since somebody died in between, `sweep` drops it.
-Promises: the catalog names a table only when all its groups have it.
-Leaves to others: which groups those are (`placing.py`), columns, keys and the strategy (`defining/shape.py`).
+(`Catalog.strays`). Where that is left, since somebody died in between, `sweep` drops it. So the rows of a query need
+no transaction: each group commits its own, in a table that nobody sees.
+Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
+stays as it is.
+Leaves to others: which groups those are (`placing.py`), columns, keys and the strategy (`defining/shape.py`), a
+query that reads tables over groups (`feeding.py`), taking the name of one (`replacing.py`).
 """
 
 from __future__ import annotations
@@ -17,8 +20,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.model import GroupedTable, Stray, Table, TableState
 from ...errors import Error, NotSupportedError, ProgrammingError
-from ...gateway.composed import numbered_from
-from ...gateway.names import check_name
+from ...gateway.composed import at_position, numbered_from, shown_as
 from ...results.result import Result
 from ...sharding import Strategy
 from ...sql.clauses import CreateTable, parse_create_table
@@ -28,14 +30,24 @@ from ...sql.lexer import significant
 from ...sql.sequences import in_groups
 from ...sql.several import dropped_names
 from ...sql.statement import Statement
+from ...storage import interruption
+from ...system_tables.filling import fill_system_tables
 from ...types import Parameters, quote_identifier
 from ..changing.unsteady import unsteady_call
 from ..context import Context
-from ..defining.shape import shape_of, strategy_of
+from ..defining.definitions import define
+from ..defining.foreign_keys import check_is_not_parent
+from ..defining.over_groups import aside_name, given_up, is_wanted
+from ..defining.shape import column_list, shape_of, strategy_of
+from ..defining.tables import created
+from ..defining.tables import sweep as sweep_shards
 from .asking import DECISIONS
+from .changing import Done
+from .loading import GroupLoad, load
 from .naming import find
 from .own_types import written_out
 from .placing import groups_for
+from .replacing import finish_replacement, renaming
 from .sessions import GroupSessions, sessions_of
 from .showing import made_by
 
@@ -47,31 +59,31 @@ _PARTS = 64
 hashes that its own sharding puts on one shard."""
 
 
-def create(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run the CREATE TABLE of one over groups; None for any other. Raises errors.Error."""
-    sql, grouped = statement.text, context.gateway.catalog.grouped
-    names_some = any(word in sql.upper() for word in ("GROUPS", "NODES"))
-    if context.gateway.groups is None and not grouped and not names_some:
-        return None
+def create(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a CREATE TABLE in a database that has groups, whether it is over them or not. Raises errors.Error."""
+    sql, gateway = statement.text, context.gateway
     with numbered_from(sql):
         text, _ = as_duckdb(number_parameters(sql))
         made = parse_create_table(text)
-        if context.gateway.is_elsewhere(made.name):
-            return None
-        schema, name = context.gateway.schema_and_name(made.name)
-        if (schema.lower(), name.lower()) in grouped and not made.temporary:
-            if made.if_not_exists:
-                return Result((), "CREATE TABLE")
-            raise ProgrammingError(
-                f'Table with name "{name}" already exists!', sqlstate="42P07", hint="DROP it first."
-            )
-        groups = groups_for(context, made)
-        if not groups:
-            return None
-        made = replace(made, clause=replace(made.clause, groups=groups))
-        _check(made)
-        with context.connections.transactions.defining(temporary=False), context.gateway.write_lock:
-            return _create(context, made, parameters)
+        if gateway.is_elsewhere(made.name):
+            groups: tuple[str, ...] = ()
+        elif made.temporary or is_wanted(gateway, made):
+            groups = groups_for(context, made)
+        else:
+            return created(None)
+        if groups:
+            made = replace(made, clause=replace(made.clause, groups=groups))
+            _check(made)
+            fill_system_tables(gateway, sql)
+            with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+                # Another session may have taken the name while this one waited.
+                return created(_create(context, made, parameters) if is_wanted(gateway, made) else None)
+    strays = gateway.catalog.strays
+    result = define(context, statement, parameters)
+    if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
+        with gateway.write_lock:
+            sweep(gateway, sessions_of(context))
+    return result
 
 
 def _check(made: CreateTable) -> None:
@@ -84,11 +96,9 @@ def _check(made: CreateTable) -> None:
             sqlstate="42P17",
             position=position,
         )
-    if made.query is not None or made.or_replace or made.temporary:
+    if made.temporary:
         raise NotSupportedError(
-            "a table over groups is made by CREATE TABLE with its columns",
-            hint="Fill it by INSERT INTO … SELECT.",
-            position=position,
+            "a temporary table cannot be over groups", hint="Leave TEMPORARY out.", position=position
         )
 
 
@@ -102,10 +112,12 @@ def _check_copies(made: CreateTable) -> None:
         )
 
 
-def _create(context: Context, made: CreateTable, parameters: Parameters) -> Result:
+def _create(context: Context, made: CreateTable, parameters: Parameters) -> int | None:
+    """Make the table, and fill it if there is a query: the number of rows then."""
     gateway, groups = context.gateway, made.clause.groups
     schema, name = gateway.schema_and_name(made.name)
-    check_name(gateway, schema, name, or_replace=False)
+    if (here := gateway.catalog.table(schema, name)) is not None:
+        check_is_not_parent(gateway, [here])
     shape = shape_of(gateway, context.connections, made, parameters)
     shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
     made = replace(made, clause=replace(made.clause, shards=_count(made, has_key=bool(shape.primary_key))))
@@ -128,30 +140,97 @@ def _create(context: Context, made: CreateTable, parameters: Parameters) -> Resu
         TableState.READY,
         gateway.catalog.version + 1,
     )
-    sessions = sessions_of(context)
-    target = ".".join(map(quote_identifier, (schema, name)))
-    columns = in_groups(written_out(gateway, made.columns_sql, is_columns=True))
-    new = {Stray(group, schema, name) for group in groups}
+    places = groups
+    if strategy.kind != "reference":
+        places = tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
+    columns = made.columns_sql if made.query is None else column_list(shape.columns, shape.collations)
+    definition = f"{in_groups(written_out(gateway, columns, is_columns=True))} {_within(strategy, shards)}"
+    return _build(context, GroupedTable(table, places), definition, made, parameters)
+
+
+def _build(
+    context: Context, one: GroupedTable, definition: str, made: CreateTable, parameters: Parameters
+) -> int | None:
+    """Have the groups make and fill a table, then the catalog name it. definition: what follows its name there."""
+    gateway, sessions, table = context.gateway, sessions_of(context), one.table
+    replaces = table.key in gateway.catalog.grouped
+    there = replace(table, name=aside_name(table)) if replaces else table
+    new = {Stray(group, there.schema, there.name) for group in one.groups}
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
-        for group in groups:
-            sessions.execute(group, DECISIONS).close()
-            sessions.execute(group, f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(schema)}").close()
-            sessions.execute(
-                group, f"DROP TABLE IF EXISTS {target}"
-            ).close()  # A DROP may have missed this group.
-            sessions.execute(group, f"CREATE TABLE {target} {columns} {_within(strategy, shards)}").close()
-        places = groups
-        if strategy.kind != "reference":
-            places = tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
-        one = GroupedTable(table, places, made_by(sessions, groups[0], table))
-        known = gateway.catalog.with_grouped(one)
-        gateway.catalogs.publish(known.with_strays(known.strays - new))
+        with shown_as(there.name, table.name):
+            for group in made.clause.groups:
+                _make_in(sessions, group, there, definition)
+            count = _fill(context, replace(one, table=there), made, parameters)
+        if replaces:
+            one = replace(one, change=renaming(table))
+        else:
+            one = replace(one, made_by=made_by(sessions, one.groups[0], table))
     except Error:
-        sweep(gateway, sessions)
+        with interruption.undisturbed():
+            sweep(gateway, sessions)
         raise
+    # Nothing is swept if this fails: the catalog may have been saved all the same.
+    _name(gateway, sessions, one, new)
+    return count
+
+
+def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str) -> None:
+    target = ".".join(map(quote_identifier, (table.schema, table.name)))
+    for sql in (
+        DECISIONS,
+        f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}",
+        f"DROP TABLE IF EXISTS {target}",  # A DROP may have missed this group.
+        f"CREATE TABLE {target} {definition}",
+    ):
+        sessions.execute(group, sql).close()
+
+
+def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Parameters) -> int | None:
+    """Deal the rows of the query out; how many. None if there is no query."""
+    if made.query is None:
+        return None
+    if not made.with_data:
+        return 0
+    interruption.go_on()
+    names = [quote_identifier(column.name) for column in one.table.columns]
+    casts = (
+        f"CAST({name} AS {column.type}) AS {name}"
+        for name, column in zip(names, one.table.columns, strict=True)
+    )
+    query = f"SELECT {', '.join(casts)} FROM ({made.query}\n) AS source({', '.join(names)})"
+    job = GroupLoad(one, one.table.columns, query, parameters, is_here=True)
+    done = Done(one.table.is_reference)
+    with at_position(None):
+        for result in load(context, sessions_of(context), job, lambda _: None):
+            done.add(result)
+    if context.gateway.sequences.may_draw(made.query):
+        context.gateway.sequences.settle()  # Before the values are out.
+    return done.count
+
+
+def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: set[Stray]) -> None:
+    """Have the catalog name a table that its groups have as `made`, in the place of any other of that name."""
+    catalog, table = gateway.catalog, one.table
+    here, over_groups = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
+    if here is not None:
+        catalog = catalog.with_table(replace(here, state=TableState.DROPPING))
+    if over_groups is not None:
+        catalog = given_up(catalog, over_groups)
+    left = {
+        stray
+        for stray in catalog.strays - made
+        if stray.group not in one.groups or (stray.schema.lower(), stray.name.lower()) != table.key
+    }
+    gateway.catalogs.publish(catalog.with_grouped(one).with_strays(left))
+    if here is not None:
+        gateway.views.hide(here)
     gateway.views.show_over_groups([one])
-    return Result((), "CREATE TABLE")
+    if here is not None:
+        sweep_shards(gateway, [here])
+    if over_groups is not None:
+        finish_replacement(gateway, sessions, one)
+        sweep(gateway, sessions)
 
 
 def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) -> Result:
@@ -163,12 +242,11 @@ def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) 
             context.run(f"DROP TABLE {'IF EXISTS ' if statement.if_exists else ''}{listed}").close()
     gateway, sessions = context.gateway, sessions_of(context)
     with context.connections.transactions.defining(temporary=False), gateway.write_lock:
-        left = {Stray(group, one.table.schema, one.table.name) for one in found for group in one.groups}
-        for group in sorted({stray.group for stray in left}):
+        for group in sorted({group for one in found for group in one.groups}):
             sessions.open(group)  # Nothing is dropped while one of them cannot be reached.
-        catalog = gateway.catalog.with_strays(gateway.catalog.strays | left)
+        catalog = gateway.catalog
         for one in found:
-            catalog = catalog.without_grouped(one)
+            catalog = given_up(catalog, catalog.grouped.get(one.table.key, one))
         gateway.catalogs.publish(catalog)
         for one in found:
             gateway.views.hide_over_groups(one)
