@@ -90,7 +90,7 @@ class NodeGroups:
         guest.release([one.name for one in guest.standing() if node_of_member(one.name) in nodes])
 
     def open_session(self, group: str, client: Client, timeout_s: float) -> PrimarySession:
-        """A session on the database of a group. Raises ProgrammingError (42704), OperationalError (57P03)."""
+        """A session on the database of a group. Raises ProgrammingError (42704), OperationalError (57P03, 53100)."""
         known = self._find(group)
         guest, vouched = self._guest(known), self._vouched(client)
         ends_at = time.monotonic() + timeout_s
@@ -100,6 +100,13 @@ class NodeGroups:
             if session is not None:
                 self._without_since_s.pop(known.id, None)
                 return session
+            if full := guest.stopped_by_disks():
+                raise OperationalError(
+                    f'too few nodes of the group "{known.name}" can take changes: the disk is full on '
+                    + ", ".join(sorted(map(node_of_member, full))),
+                    sqlstate="53100",
+                    hint="Free some space there; the group goes on by itself then.",
+                )
             without_s = now - self._without_since_s.setdefault(known.id, now)
             if now > ends_at or without_s > _LOST_S or guest.without_quorum_s() > _SILENT_S:
                 raise OperationalError(

@@ -114,6 +114,12 @@ class Guest:
         self._primary = None
         return told
 
+    def stopped_by_disks(self) -> Sequence[str]:
+        """The members whose disks were full when it was last asked, if the others are too few for a primary."""
+        members = list(self._known.values())
+        full = [one.name for one in members if one.is_full]
+        return full if 2 * len(full) >= len(members) else []
+
     def without_quorum_s(self) -> float:
         """For how long most of the members have been silent; 0 if they are not, or that is not known."""
         heard_s = sorted(

@@ -17,17 +17,23 @@ from ..links.links import Links
 from ..links.services import Peer
 
 _SERVICE = "standing"
+_WITH_DISKS = b"disks"
+"""The request of who knows `is_full`: guests of earlier versions take no such field."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """A member of a cluster, as one of them knows it. is_present: whether it is there, and votes."""
+    """A member of a cluster, as one of them knows it. is_present: whether it is there, and votes.
+
+    is_full: whether it takes nothing for want of room on its disk.
+    """
 
     number: int
     name: str
     address: str
     is_present: bool
     is_primary: bool
+    is_full: bool = False
 
 
 class Told:
@@ -41,7 +47,7 @@ class Told:
         """The node takes part."""
         self._known = replica, duties
 
-    def _answer(self, _: Peer, __: bytes) -> Iterable[bytes]:
+    def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
         if self._known is None:
             raise OperationalError("the asked node is about to start", sqlstate="57P03", retryable=True)
         replica, duties = self._known
@@ -53,13 +59,18 @@ class Told:
                 member.address,
                 detector.is_there(member.number) and member.number in status.membership.voters,
                 member.number == status.leader,
+                detector.is_full(member.number),
             )
             for member in duties.state.members
         ]
-        yield json.dumps([asdict(one) for one in told]).encode()
+        fields = [asdict(one) for one in told]
+        if request != _WITH_DISKS:
+            for one in fields:
+                del one["is_full"]
+        yield json.dumps(fields).encode()
 
 
 def ask_standing(links: Links, address: str, timeout_s: float) -> Sequence[Standing]:
     """What the node there tells. Raises errors.Error."""
-    told = json.loads(b"".join(links.ask(address, _SERVICE, b"", timeout_s)))
+    told = json.loads(b"".join(links.ask(address, _SERVICE, _WITH_DISKS, timeout_s)))
     return [Standing(**one) for one in told]

@@ -1,0 +1,39 @@
+"""A group whose disks are full says so, and goes on when there is room."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.errors import Error
+from tests.engine.coordination.patience import until
+
+from .disks import can_mount
+from .processes import Cluster
+from .trouble import Fault, mend, strike
+
+_INSERT = "INSERT INTO large SELECT md5(random()::VARCHAR) FROM range(20_000)"
+
+
+@pytest.mark.skipif(not can_mount(), reason="this system does not let us mount")
+def test_changes_are_refused_for_the_disk_and_taken_again(tmp_path: Path) -> None:
+    errors: list[Error] = []
+
+    def insert() -> str:
+        try:
+            cluster["n1"].ask(_INSERT)
+        except Error as error:
+            errors.append(error)
+            return error.sqlstate
+        return ""
+
+    with Cluster(tmp_path, small_disks=True) as cluster:
+        cluster["n1"].ask("CREATE REPLICATION GROUP g1 ON NODES (n3)")
+        cluster["n1"].ask("CREATE TABLE large (v VARCHAR) SHARD BY HASH (v) ON GROUPS (g1)")
+        strike(cluster, cluster["n3"], Fault.FILL)
+        until(lambda: insert() == "53100")
+        assert 'the group "g1" can take changes: the disk is full on n3' in errors[-1].message
+        mend(cluster, cluster["n3"], Fault.FILL)
+        until(lambda: not insert())
+        assert cluster.bugs() == []
