@@ -4,7 +4,7 @@ They are rows of a shard: of the lowest that the transaction has changed, or of 
 none.
 
     duckraft.prepared    transaction VARCHAR    its id
-                         part INTEGER           0 for what it is and locks (`_encode`); from 1 on what it does, in order;
+                         part INTEGER           0 for what it is and locks (`_encode`); from 1 what it does, in order;
                                                 NULL in rows that only keep large parts apart (`_keep_apart`)
                          shard INTEGER          where that is done
                          body BLOB              operations, as in `storage/operations.py`
