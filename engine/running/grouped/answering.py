@@ -29,7 +29,7 @@ from ...storage.rows import HANDED_IN, parts
 from ...types import Parameters, quote_identifier
 from ..changing.temporary import note_temporaries
 from ..context import Context
-from .feeding import answer
+from .feeding import carried_answer
 from .loading import without_views
 from .naming import read_in
 from .sessions import GroupSessions, groups_of
@@ -122,10 +122,11 @@ def bring(
     context: Context, sessions: GroupSessions, asked: Asked, parameters: Parameters, groups: Sequence[str]
 ) -> None:
     """Run a query, and bring its rows to these groups. Raises errors.Error."""
-    with closing(answer(context, asked.query, parameters_in(asked.query, parameters))) as result:
+    columns, result = carried_answer(context, asked.query, parameters_in(asked.query, parameters))
+    with closing(result):
         for group in groups:
             sessions.open(group).hand_in(None)
-        rows = f"SELECT {arrived(result.columns, {})} FROM {quote_identifier(HANDED_IN)}"
+        rows = f"SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
         is_empty = True
         for batch in result.batches():
             for part in parts(without_views(batch)) if batch.num_rows else ():
@@ -133,7 +134,7 @@ def bring(
                 for group in groups:
                     sessions.open(group).hand_in(part)
     if is_empty:
-        nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in result.columns)
+        nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in columns)
         rows = f"SELECT {', '.join(nulls)} WHERE false"
     for group in groups:
         sessions.execute(group, f"CREATE TEMP TABLE {asked.table} AS {rows}").close()

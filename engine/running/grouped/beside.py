@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from ...errors import Error
 from ...gateway.connections.carrying import make_like
 from ...gateway.connections.reach import reached
-from ...gateway.connections.transport import arrived
+from ...gateway.connections.transport import arrived, leaving
 from ...groups.steps import HOME
 from ...results.opening import exactly
 from ...results.row_source import BATCH_ROWS
@@ -155,14 +155,15 @@ def _fetch(context: Context, cluster: Cluster, table: Table, copies: ExitStack) 
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     make_like(connection, copy, f"SELECT {columns} FROM {view_name(table)}")
     copies.callback(_drop, connection, copy)
-    query = f"SELECT {columns} FROM {quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+    name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+    query = f"SELECT {leaving(table.columns)} FROM {name}"
     result = context.at_primary.open(context, cluster).execute(query, arrow=exactly)
     with (
         closing(result),
         result.fetch_record_batch() as rows,
         arriving(connection, _FETCHED, rows.schema, rows),
     ):
-        source = f"SELECT {arrived(result.columns, {})} FROM {quote_identifier(_FETCHED)}"
+        source = f"SELECT {arrived(table.columns, {})} FROM {quote_identifier(_FETCHED)}"
         duck.execute(connection, f"INSERT INTO {copy} {source}")
 
 

@@ -8,6 +8,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.session import Session
+from tests.engine.running.grouped.both import opened
 
 ALL = "SELECT * FROM t ORDER BY ALL"
 
@@ -58,3 +59,19 @@ def test_a_transaction_fills_a_table_here_with_what_it_has_changed_in_groups(ses
     session.execute("INSERT INTO here SELECT id FROM t")
     session.execute("COMMIT")
     assert session.execute("FROM here ORDER BY a").fetchall() == [(0,), (1,), (2,)]
+
+
+def test_unions_keep_their_members_and_rows_their_order(tmp_path: Path) -> None:
+    kind = "UNION(n INTEGER, s VARCHAR)"
+    with opened("east", "west") as both:
+        both.create("t", f"(id INTEGER, u {kind})", "SHARD BY HASH (id) ON GROUPS (east, west)")
+        both.create("here", f"(id INTEGER, u {kind})", "")
+        both.change("INSERT INTO t VALUES (1, 5), (2, 'b'), (3, NULL), (4, union_value(s := NULL::VARCHAR))")
+        both.change("INSERT INTO here SELECT * FROM t WHERE id > ?", [0])
+        both.change("CREATE TABLE twice AS SELECT a.u, b.u FROM t a JOIN t b ON a.id = b.id + 1")
+        both.change("UPDATE t SET u = (SELECT u FROM here WHERE id = 4) WHERE id = 1")
+        for table in ("here", "twice", "t"):
+            both.check(f"SELECT *, union_tag(u) FROM {table}")
+        for name, each in (("ours", both.session), ("theirs", both.plain)):
+            each.execute(f"COPY (FROM t ORDER BY id DESC) TO '{tmp_path / name}.csv'")
+        assert (tmp_path / "ours.csv").read_text() == (tmp_path / "theirs.csv").read_text()
