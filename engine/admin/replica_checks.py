@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from ..gateway.groups import Groups, GroupState
 
 _NO_PRIMARY = "57P03"
+_DECISIONS = ("main", "group_decisions")
 _NO_TABLE = "no table"
 _CHECKSUM = rf"(?:{_NO_TABLE}|(\d+) rows, ([0-9a-f]+))"
 _DIFFERENCE = re.compile(
@@ -85,8 +86,11 @@ class ReplicaCheck:
         return "different" if self.differences else "same"
 
 
-def check_database(cluster: Cluster, timeout_s: float) -> list[ReplicaCheck]:
-    """The replicas of what all nodes have, by node. Raises OperationalError (57P03) without a primary."""
+def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> list[ReplicaCheck]:
+    """The replicas of what all nodes have, by node. Raises OperationalError (57P03) without a primary.
+
+    is_group: the database is that of a group, whose table of decisions is compared, but not counted.
+    """
     found = {one.node: one for one in cluster.checksums(timeout_s)}
     nodes = cluster.nodes()
     primary = next((found[node.name] for node in nodes if node.is_primary and node.name in found), None)
@@ -98,7 +102,9 @@ def check_database(cluster: Cluster, timeout_s: float) -> list[ReplicaCheck]:
             retryable=True,
         )
     return [
-        _compared(node.name, found.get(node.name), primary) for node in nodes if node.name != primary.node
+        _compared(node.name, found.get(node.name), primary, is_group=is_group)
+        for node in nodes
+        if node.name != primary.node
     ]
 
 
@@ -130,7 +136,9 @@ def _of_group(state: GroupState, answer: Sequence[Row] | Error | None) -> list[R
     ]
 
 
-def _compared(node: str, replica: ReplicaChecksums | None, primary: ReplicaChecksums) -> ReplicaCheck:
+def _compared(
+    node: str, replica: ReplicaChecksums | None, primary: ReplicaChecksums, *, is_group: bool
+) -> ReplicaCheck:
     if replica is None:
         return ReplicaCheck(node, primary.position, 0, 0, None)
     found, expected = replica.checksums, primary.checksums
@@ -139,6 +147,7 @@ def _compared(node: str, replica: ReplicaChecksums | None, primary: ReplicaCheck
         for part in sorted({*found, *expected})
         if found.get(part) != expected.get(part)
     ]
-    tables = {(part.schema, part.table) for part in found}
-    rows = sum(one.rows for one in found.values())
+    counted = [part for part in found if not is_group or (part.schema, part.table) != _DECISIONS]
+    tables = {(part.schema, part.table) for part in counted}
+    rows = sum(found[part].rows for part in counted)
     return ReplicaCheck(node, replica.position, len(tables), rows, differences)

@@ -70,7 +70,8 @@ class Replication:
 
         Raises OperationalError (57P03) if the primary is not there to be compared with.
         """
-        checks, groups = check_database(cluster_of(self._gateway), timeout_s), self._gateway.groups
+        groups = self._gateway.groups  # Of the databases of a node, only those of groups have none.
+        checks = check_database(cluster_of(self._gateway), timeout_s, is_group=groups is None)
         return checks if groups is None else checks + check_groups(groups, timeout_s)
 
     def repair(self, node: str, *, group: str | None = None, timeout_s: float = TIMEOUT_S) -> None:

@@ -55,6 +55,20 @@ def test_a_group_without_a_primary_keeps_no_other_from_being_checked(
     assert found == [("east", "n2", "same"), ("west", "n2", "absent"), ("west", "n3", "absent")]
 
 
+def test_the_decisions_of_a_group_are_compared_and_not_counted(
+    database: Database, cluster: FakeCluster
+) -> None:
+    decisions, table = TablePart("main", "group_decisions", 0), TablePart("main", "t", 0)
+    cluster.sums = [
+        ReplicaChecksums(node, 42, {decisions: Checksum(5, int(node == "n3")), table: Checksum(2, 7)})
+        for node in cluster.members
+    ]
+    found = [(one.result, one.tables, one.rows) for one in database.replication.check()]
+    assert found == [("same", 1, 2), ("different", 1, 2)]
+    database.gateway.groups = FakeGroups(cluster)  # Here a table of that name is the user's.
+    assert [(one.tables, one.rows) for one in database.replication.check()] == [(2, 7), (2, 7)]
+
+
 def test_a_check_that_fails_names_the_group(session: Session, groups: FakeGroups) -> None:
     groups.answers["west"] = {"CHECK": OperationalError("a file cannot be read", sqlstate="58030")}
     with pytest.raises(Error) as caught:
