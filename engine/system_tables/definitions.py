@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from ..coordination.cluster_settings import replicas_of
 from ..gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline
 from ..sql.declared_types import POSTGRESQL, declared_types, redeclared
 from ..types import Row
@@ -51,7 +52,15 @@ def _statement(gateway: Gateway, definition: Definition) -> str:
     if table is None:
         return f"{text};"
     text = redeclared(text, declared_types(table.columns), lambda declared, _: f"{POSTGRESQL}.{declared}")
-    return f"{text} {table.strategy.clause()};"
+    return f"{text} {table.strategy.clause()}{' ON ALL NODES' if _spreads(gateway) else ''};"
+
+
+def _spreads(gateway: Gateway) -> bool:
+    """Whether a table that says how it is sharded, but not where, is made over groups."""
+    cluster = gateway.cluster
+    if cluster is None or gateway.groups is None:
+        return False
+    return replicas_of(cluster.configuration()["replicas"]) is not None
 
 
 TABLES = (

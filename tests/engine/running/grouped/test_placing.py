@@ -186,3 +186,22 @@ def test_what_cannot_be_placed_says_why(session: Session, clause: str, sqlstate:
 def test_a_database_without_nodes_says_so() -> None:
     with Database.open(None) as database, pytest.raises(Error, match="belongs to no cluster"):
         database.sharding.create_table("t", {"id": "BIGINT"}, Hash("id", nodes=["n1"]))
+
+
+def test_the_definition_of_a_table_on_all_nodes_makes_one_there_again(
+    home: Database, session: Session
+) -> None:
+    definitions = "SELECT sql FROM duckraft.definitions WHERE kind = 'table' ORDER BY position"
+    session.execute("CREATE TABLE a (id BIGINT PRIMARY KEY)")
+    session.execute("CREATE TABLE b (id BIGINT) REFERENCE")
+    session.execute("CREATE TABLE c (id BIGINT PRIMARY KEY) SHARD BY RANGE (id) (VALUES LESS THAN (10))")
+    assert "ALL NODES" not in str(session.execute(definitions).fetchall())
+    session.execute("SET CLUSTER replicas = 2")
+    session.execute("CREATE REPLICATION GROUP g1 ON NODES (n1, n2)")
+    found = session.execute(definitions).fetchall()
+    session.execute("DROP TABLE a, b, c")
+    for (sql,) in found:
+        session.execute(sql)
+    assert (len(home.catalog.tables), home.catalog.grouped) == (3, {})
+    session.execute("CREATE TABLE d SHARD BY HASH (id) AS SELECT 1 AS id")
+    assert list(home.catalog.grouped) == [("main", "d")]
