@@ -8,7 +8,10 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.errors import Error
+from duckraft.engine.access.roles import RELATION
+from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
+from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.running.grouped.sessions import GroupSessions
 from tests.engine.running.grouped.both import Both, opened
 from tests.engine.running.grouped.in_process import InProcess
 from tests.engine.two_nodes import two_nodes
@@ -89,6 +92,36 @@ def test_a_query_that_fails_leaves_nothing(both: Both) -> None:
         both.session.execute(f"CREATE TABLE t {BY_ID} AS {query}")
     assert (both.home.catalog.grouped, both.home.catalog.strays, names_in(both)) == ({}, set(), set())
     make(both, "t", BY_ID, ROWS)
+
+
+def test_rows_that_one_group_has_committed_go_when_the_next_fails(
+    both: Both, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    execute = GroupSessions.execute
+
+    def failing(self: GroupSessions, group: str, sql: str, *more: Any, **named: Any) -> Any:
+        if group == "west" and sql.startswith("INSERT"):
+            assert not both.home.catalog.grouped
+            raise OperationalError("the disk is full", sqlstate="53100")
+        return execute(self, group, sql, *more, **named)
+
+    monkeypatch.setattr(GroupSessions, "execute", failing)
+    with pytest.raises(Error, match="the disk is full"):
+        both.session.execute(f"CREATE TABLE t {BY_ID} AS {ROWS}")
+    assert (both.home.catalog.grouped, both.home.catalog.strays, names_in(both)) == ({}, set(), set())
+
+
+def test_a_query_without_end_can_be_stopped(both: Both) -> None:
+    both.session.execute("SET statement_timeout = '1s'")
+    with pytest.raises(QueryCanceledError):
+        both.session.execute(f"CREATE TABLE t {BY_ID} AS FROM range(1e15::BIGINT) r(id) WHERE hash(id) = 0")
+    assert (both.home.catalog.grouped, both.home.catalog.strays, names_in(both)) == ({}, set(), set())
+
+
+def test_a_table_belongs_to_who_made_it(both: Both) -> None:
+    both.session.execute("CREATE USER ann")
+    both.home.session(Client(user="ann")).execute(f"CREATE TABLE t {BY_ID} AS {ROWS}")
+    assert both.home.catalog.access.owners == {(RELATION, "main", "t"): "ann"}
 
 
 def test_a_node_that_is_not_the_primary_brings_its_file(both: Both, tmp_path: Path) -> None:
