@@ -22,8 +22,6 @@ from .showing import made_by
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-_IS_THERE = "SELECT 1 FROM duckdb_tables() WHERE (schema_name, table_name) = ($1, $2)"
-
 
 def renaming(table: Table) -> GroupedChange:
     """The change that gives a replacement its name."""
@@ -37,7 +35,7 @@ def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTa
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     try:
         for group in sorted(set(one.groups)):
-            if sessions.execute(group, _IS_THERE, [table.schema, aside_name(table)]).fetchall():
+            if made_by(sessions, group, replace(table, name=aside_name(table))):
                 sessions.execute(group, f"DROP TABLE IF EXISTS {target}").close()
                 sessions.execute(group, renaming(table).sql).close()
         after = replace(one, made_by=made_by(sessions, one.groups[0], table), change=None)
