@@ -29,7 +29,7 @@ from ..raft.state import Reason, Refused, Settings
 from ..storage import interruption
 from .acknowledging import Acknowledging
 from .barriers import Barriers
-from .records import Kind, Record, decode, encode, head_of
+from .records import Change, Kind, Record, decode, encode, head_of
 
 OUTCOME_S = 10.0
 """How long a session waits to learn what became of its commit."""
@@ -58,24 +58,6 @@ class NotPrimaryError(OperationalError):
 
 class BaseBackupNeededError(OperationalError):
     """The files of this node cannot follow the log any more: another node has to send its own."""
-
-
-@dataclass(frozen=True, slots=True)
-class Change:
-    """A committed record that is to be applied. earlier: the OPERATIONS of its transaction, as (entry, parts).
-
-    begins_at: the index of the first entry of all these.
-    """
-
-    index: int
-    begins_at: int
-    data: bytes
-    parts: tuple[bytes, ...]
-    earlier: tuple[tuple[bytes, tuple[bytes, ...]], ...] = ()
-
-    def records(self) -> list[Record]:
-        """What it says, in order. Raises LogDamagedError."""
-        return [decode(data, parts) for data, parts in (*self.earlier, (self.data, self.parts))]
 
 
 @dataclass(eq=False, slots=True)
@@ -362,10 +344,7 @@ class Journal:
     # For the replay
 
     def take(self, most: int, timeout_s: float) -> list[Change]:
-        """The next records to replay, up to `most`. `applied` ends each of them.
-
-        Without any it returns when the time is up, another node leads, a term has begun, or somebody says `stir`.
-        """
+        """The next records to replay, up to `most`; none if the time is up or it is stirred. `applied` ends each."""
         with self._guard:
             self._work.wait_for(lambda: self._is_stirred or self._may_replay(), timeout_s)
             self._is_stirred = False
@@ -376,7 +355,7 @@ class Journal:
             return taken
 
     def stir(self) -> None:
-        """Have `take` return: whoever replays has something else to look at."""
+        """Have `take` return: whoever replays has something to look at. A new leader or term does so, too."""
         with self._guard:
             self._stir()
 

@@ -102,3 +102,21 @@ def _operations(body: bytes) -> Iterator[tuple[int, bytes]]:
         if at > len(body):
             raise ValueError("operations are cut short")
         yield shard, body[at - length : at]
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A committed record that is to be applied. earlier: the OPERATIONS of its transaction, as (entry, parts).
+
+    begins_at: the index of the first entry of all these.
+    """
+
+    index: int
+    begins_at: int
+    data: bytes
+    parts: tuple[bytes, ...]
+    earlier: tuple[tuple[bytes, tuple[bytes, ...]], ...] = ()
+
+    def records(self) -> list[Record]:
+        """What it says, in order. Raises LogDamagedError."""
+        return [decode(data, parts) for data, parts in (*self.earlier, (self.data, self.parts))]

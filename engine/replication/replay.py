@@ -24,8 +24,8 @@ from ..storage import duck, settings, shard
 from ..storage.operations import apply, decode, joined
 from ..transactions.expression_indexes import ExpressionIndex
 from ..transactions.store import ShardStore
-from .journal import BaseBackupNeededError, Change, Journal
-from .records import Kind, Record, unreadable
+from .journal import BaseBackupNeededError, Journal
+from .records import Change, Kind, Record, unreadable
 from .shard_log import ClusterLog
 
 TOGETHER = 256

@@ -12,8 +12,7 @@ from duckraft.engine.catalog import store
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.errors import LogDamagedError, OperationalError
 from duckraft.engine.replication import replay
-from duckraft.engine.replication.journal import Change
-from duckraft.engine.replication.records import Kind, Record, encode
+from duckraft.engine.replication.records import Change, Kind, Record, encode
 from duckraft.engine.replication.replay import Replay
 
 
