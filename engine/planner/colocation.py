@@ -34,6 +34,11 @@ def components(refs: Sequence[TableRef], conditions: Conditions) -> list[list[Ta
     return found
 
 
+def keys_meet(link: Link) -> bool:
+    """Whether the rows that this one link pairs are on the same shard."""
+    return _key_equated(link.source, link.target, [link])
+
+
 def _key_equated(one: TableRef, other: TableRef, links: Sequence[Link]) -> bool:
     """Whether the links equate the shard keys of two references, column by column."""
     if one.table is not other.table and not colocated(one.table, other.table):

@@ -42,7 +42,19 @@ def own_filters(analysis: Analysis, ref: TableRef) -> list[exp.Expr]:
             holds = inner and kept and ref in refs_before(analysis, scope, join)
         if holds:
             found += conjuncts(join.args.get("on"))
-    return [condition for condition in found if _is_about(analysis, ref, condition)]
+    return [part for condition in found if (part := _implied(analysis, ref, condition)) is not None]
+
+
+def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr) -> exp.Expr | None:
+    """What a condition asks of `ref` alone: `(a.x AND b.x) OR (a.y AND b.y)` asks `a.x OR a.y` of a."""
+    if _is_about(analysis, ref, condition):
+        return condition
+    if not isinstance(condition, exp.Or):
+        return None
+    cases = [
+        [part for part in conjuncts(case) if _is_about(analysis, ref, part)] for case in condition.flatten()
+    ]
+    return exp.or_(*(exp.and_(*parts) for parts in cases)) if all(cases) else None
 
 
 def _is_about(analysis: Analysis, ref: TableRef, condition: exp.Expr) -> bool:

@@ -53,7 +53,7 @@ def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
     if not isinstance(root, (exp.Select, exp.SetOperation)):
         return None
     for node in root.find_all(exp.Star, exp.Pivot, exp.Join, exp.Anonymous, exp.Columns):
-        if isinstance(node, exp.Star) and not isinstance(node.parent, exp.Count):
+        if isinstance(node, exp.Star) and not _means_no_column(node):
             return None
         if isinstance(node, (exp.Pivot, exp.Columns)):
             return None
@@ -66,9 +66,20 @@ def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
         for lexeme in significant(analysis.text)
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
     }
-    rows = {ref.name.lower() for ref in analysis.refs}
-    whole_row = any(not column.table and column.name.lower() in rows for column in root.find_all(exp.Column))
-    return None if whole_row else frozenset(names)
+    # The name of a table alone may mean its whole row.
+    alone = {column.name.lower() for column in root.find_all(exp.Column) if not column.table}
+    whole = [ref.table for ref in analysis.refs if ref.name.lower() in alone]
+    return frozenset(names).union(column.name.lower() for table in whole for column in table.columns)
+
+
+def _means_no_column(star: exp.Star) -> bool:
+    """Whether it only asks for rows: `count(*)`, `EXISTS (SELECT * FROM … WHERE …)`."""
+    around = star.parent
+    if not isinstance(around, exp.Select):
+        return isinstance(around, exp.Count)
+    parts = {name for name, value in around.args.items() if value}
+    is_plain = parts <= {"expressions", "from_", "joins", "where"} and not any(star.args.values())
+    return is_plain and isinstance(around.parent, exp.Exists)
 
 
 @dataclass(frozen=True, slots=True)

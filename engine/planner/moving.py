@@ -2,7 +2,7 @@
 
 Whatever moves, moves as little as can be told: the columns that the statement mentions, the rows that its conditions on
 this table leave and, where that pays, only the rows that have a partner: the distinct join keys of the other side go to
-the shards first (*reduction*).
+the shards first (*reduction*), unless each shard has those that it needs.
 Promises: what is left behind can change no answer. Estimates decide only among plans that are all right.
 Leaves to others: which tables move where (`placing.py`), moving them (`running/reading/streamed.py`).
 """
@@ -18,6 +18,7 @@ from math import ceil
 from ..catalog.model import Table
 from ..types import Column, quote_identifier
 from .analysis import TableRef
+from .colocation import keys_meet
 from .conditions import Link
 from .filters import own_filters, selectivity
 from .gather import mentioned_names, needed_columns
@@ -128,13 +129,11 @@ class Leavings:
     def leaving(self, ref: TableRef, name: str, copies: int) -> Leaving:
         """The rows of `ref` as they leave. name: of the fragment. copies: how often each row is sent."""
         plain = self._plain(ref, name)
-        if JoinStrategy.REDUCTION not in self.moving.allowed or self.moving.is_here(ref.table):
+        if JoinStrategy.REDUCTION not in self.moving.allowed:
             return plain
         forced = JoinStrategy.GATHER not in self.moving.allowed
         best, best_cost = plain, plain.bytes * copies
-        for link in self.conditions.links:
-            if link.target is not ref or not self._reduces(link):
-                continue
+        for link in self._reducing(ref):
             reduced = self._reduced(plain, link)
             cost = reduced.before + reduced.bytes * copies
             if cost < best_cost or (forced and best is plain):
@@ -172,64 +171,80 @@ class Leavings:
     def _where(self, ref: TableRef) -> str:
         return " AND ".join(f"({condition.sql(dialect=DIALECT)})" for condition in self._filters[ref])
 
-    def _reduces(self, link: Link) -> bool:
-        """Whether the keys of a link's source tell which rows of its target matter, and can be compared with them."""
-        return (
-            link.source.scope is link.target.scope
-            and not link.target.table.is_reference
-            and same_values(link)
-        )
+    def _reducing(self, ref: TableRef) -> list[Link]:
+        """The links whose sources' keys tell which rows of `ref` matter, directly or by way of other references."""
+        if ref.table.is_reference or self.moving.is_here(ref.table):
+            return []
+        links = [link for link in self.conditions.links if same_values(link)]
+        found = [link for link in links if link.target is ref]
+        for known in found:  # It grows.
+            for link in links:
+                goes_on = link.target is known.source and _is_same(link.target_column, known.source_column)
+                is_new = link.source is not ref and not any(
+                    one.source is link.source and _is_same(one.target_column, known.target_column)
+                    for one in found
+                )
+                if goes_on and is_new:
+                    text = f"{link.text} and {known.text}"
+                    found.append(Link(link.source, link.source_column, ref, known.target_column, text))
+        return found
 
     def _reduced(self, plain: Leaving, link: Link) -> Leaving:
         """`plain` without the rows that have no partner by this link."""
         source, target = link.source, link.target
-        alias = quote_identifier(source.name)
-        key = f"{alias}.{quote_identifier(link.source_column)}"
-        where = self._where(source)
-        query: tuple[Piece, ...] = (
-            f"SELECT DISTINCT {key} AS k FROM ",
-            TableSlot(source.table),
-            f" AS {alias}" + (f" WHERE {where}" if where else ""),
-        )
-        share = self._share_with_partner(link)
-        column = f"{quote_identifier(target.name)}.{quote_identifier(link.target_column)}"
-        joint = " AND " if self._filters[target] else " WHERE "
+        keys, rows = self._keys(link)
+        share = self._share_with_partner(link, rows)
         before = 0
-        keys: tuple[Piece, ...]
-        if source.table.is_reference:
-            keys = ("(", *query, ")")
-        else:
-            rows = ceil(self.rows(source))
-            sent = rows * len(self.shards(target))
+        if not source.table.is_reference and not keys_meet(link):
+            sent = ceil(rows) * len(self.shards(target))
             before = sent * width(type_of(source, link.source_column))
-            because = f"{link.text} leaves about {share:.0%} of {target.name}"
+            name, route = plain.fragment.name, self.routes[source]
             move = Move(
-                f"keys_for_{plain.fragment.name}",
+                f"keys_for_{name}",
                 MoveKind.KEYS,
-                Fragment(
-                    f"keys_of_{plain.fragment.name}",
-                    query,
-                    self.shards(source),
-                    (self.routes[source],),
-                    self.routes[source].reason,
-                ),
+                Fragment(f"keys_of_{name}", keys, self.shards(source), (route,), route.reason),
                 self.shards(target),
                 None,
-                because,
+                f"{link.text} leaves about {share:.0%} of {target.name}",
                 sent,
                 before,
             )
-            keys = ("(SELECT k FROM ", MoveSlot(move), ")")
-        fragment = replace(plain.fragment, pieces=(*plain.fragment.pieces, f"{joint}{column} IN ", *keys))
+            keys = ("SELECT k FROM ", MoveSlot(move))
+        pieces = (*plain.fragment.pieces, *_among(link, keys, is_first=not self._filters[target]))
+        fragment = replace(plain.fragment, pieces=pieces)
         return Leaving(fragment, ceil(plain.rows * share), ceil(plain.bytes * share), before)
 
-    def _share_with_partner(self, link: Link) -> float:
-        """About which share of the target's rows finds its key among the source's."""
-        source, target = link.source, link.target
-        kept = self.rows(source)
-        if _is_primary_key(target, link.target_column):
-            return min(1.0, kept / max(1, self._all_rows(target)))
-        return min(1.0, kept / max(1, self._all_rows(source)))
+    def _keys(self, link: Link) -> tuple[tuple[Piece, ...], float]:
+        """The query of the keys that a link's source has, and about how many of its rows give them."""
+        source = link.source
+        alias, where, rows = quote_identifier(source.name), self._where(source), self.rows(source)
+        query: tuple[Piece, ...] = (
+            f"SELECT DISTINCT {alias}.{quote_identifier(link.source_column)} AS k FROM ",
+            TableSlot(source.table),
+            f" AS {alias}" + (f" WHERE {where}" if where else ""),
+        )
+        for first in self._reducing(source):
+            if first.source.table.is_reference and self._filters[first.source]:  # Every shard has it.
+                keys, left = self._keys(first)
+                query += _among(first, keys, is_first=not where)
+                return query, rows * self._share_with_partner(first, left)
+        return query, rows
+
+    def _share_with_partner(self, link: Link, kept: float) -> float:
+        """About which share of the target's rows finds its key among so many rows of the source."""
+        if _is_primary_key(link.target, link.target_column):
+            return min(1.0, kept / max(1, self._all_rows(link.target)))
+        return min(1.0, kept / max(1, self._all_rows(link.source)))
+
+
+def _among(link: Link, keys: Sequence[Piece], *, is_first: bool) -> tuple[Piece, ...]:
+    """One more condition on the target of a link: its key is among these. is_first: there is no WHERE yet."""
+    column = f"{quote_identifier(link.target.name)}.{quote_identifier(link.target_column)}"
+    return f" {'WHERE' if is_first else 'AND'} {column} IN (", *keys, ")"
+
+
+def _is_same(column: str, other: str) -> bool:
+    return column.lower() == other.lower()
 
 
 INTEGERS = frozenset(

@@ -35,6 +35,12 @@ JOINED: tuple[tuple[str, list[str], list[str]], ...] = (
     ("a JOIN b ON a.x = b.k WHERE a.x > 1 AND b.v = 2", ["a.x > 1"], ["b.v = 2"]),
     ("a, b WHERE a.x = b.k AND y = 'a' AND v = 1", ["y = 'a'"], ["v = 1"]),
     ("a JOIN b ON a.x = b.k AND a.y IS NULL AND b.v > 2", ["a.y IS NULL"], ["b.v > 2"]),
+    (
+        "a, b WHERE (x = k AND y = 'a' AND v = 1) OR (x = k AND y = 'b' AND x > 2)",
+        ["y = 'a' OR (y = 'b' AND x > 2)"],
+        [],
+    ),
+    ("a LEFT JOIN b ON x = k WHERE (x = 1 AND v = 1) OR (x = 2 AND v IS NULL)", ["x = 1 OR x = 2"], []),
     # Rows of b that do not match are NULL in the answer: a WHERE must see all that match, an ON need not.
     ("a LEFT JOIN b ON a.x = b.k WHERE a.x > 1 AND b.v = 2", ["a.x > 1"], []),
     ("a LEFT JOIN b ON a.x = b.k WHERE b.v IS NULL", [], []),
