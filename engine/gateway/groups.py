@@ -11,9 +11,11 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from .cluster import PrimarySession
+
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
-    from .cluster import PrimarySession
+    from ..types import Parameters
     from .sessions import Client
 
 
@@ -27,6 +29,29 @@ class GroupState:
     nodes: tuple[str, ...]
     primary: str | None
     present: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """Rows that a session in a group keeps for those in others. place: where its node listens. name: a secret."""
+
+    place: str
+    name: str
+
+
+class GroupSession(PrimarySession, Protocol):
+    """A session on the database of a group."""
+
+    def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
+        """Run a query, and keep its rows there until the next offer, or the end of the transaction.
+
+        is_dealt: as `running/grouped/offering.py` has it. Raises errors.Error.
+        """
+        ...
+
+    def take(self, sql: str, offers: Sequence[Offer], part: int) -> None:
+        """Run a statement that reads a part of each offer as `storage.rows.HANDED_IN`. Raises errors.Error."""
+        ...
 
 
 class Groups(Protocol):
@@ -44,11 +69,22 @@ class Groups(Protocol):
         """Have nodes leave a group, which has others. Raises errors.Error if most of the group is not there."""
         ...
 
-    def open_session(self, group: str, client: Client, timeout_s: float) -> PrimarySession:
-        """A session on the database of a group, for the same client.
+    def open_session(self, group: str, client: Client, timeout_s: float) -> GroupSession:
+        """A session at the primary of a group, for the same client.
 
         A group knows no roles: what the client may do there is to be looked at here. `current_user` is nobody there.
         Raises ProgrammingError (42704) for no such group, OperationalError (57P03) if it cannot be reached in time.
+        """
+        ...
+
+    def replicas(self, group: str) -> Sequence[str]:
+        """The nodes at which a group can be read now, as far as was heard: its primary first, if it has one."""
+        ...
+
+    def open_reader(self, group: str, node: str, client: Client) -> GroupSession:
+        """As `open_session`, at one of `replicas`, for what changes nothing. It waits for nobody.
+
+        Its reads include what `SET consistency` says there, or are refused after a moment (57P03).
         """
         ...
 

@@ -24,7 +24,8 @@ class Client:
     user: the role that has logged in; empty where there are no users. protocol: `embedded`, `postgres` or `lines`.
     address: where it comes from, such as `127.0.0.1:50412`; empty for this process. application: what it says it is.
     node: the node of the cluster that it is connected to, if that is another one and sends on what changes something.
-    identity: that of the role when it logged in; a later one of the same name is somebody else.
+    identity: that of the role when it logged in; a later one of the same name is somebody else. is_reader:
+    that node sends nothing but reads, for which it has chosen this one.
     """
 
     user: str = ""
@@ -33,6 +34,7 @@ class Client:
     application: str = ""
     node: str = ""
     identity: str = field(default="", compare=False)
+    is_reader: bool = False
 
 
 class Member(Protocol):

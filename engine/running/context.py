@@ -22,6 +22,7 @@ from ..sql.statement import Statement
 if TYPE_CHECKING:
     from ..planner.cache import PlanCache
     from ..planner.moving import JoinStrategy
+    from ..planner.plan import Plan
     from ..planner.tier import Tier
     from ..results.opening import WantsArrow
     from ..results.result import Result
@@ -81,6 +82,8 @@ class Context:
             lambda: gateway.catalog.definitions,
             self._has_more_functions,
         )
+        self.bound_plans: dict[str, Plan] = {}
+        """Plans of which DuckDB was found to take the texts, by their queries."""
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False
         self.has_own_state = False

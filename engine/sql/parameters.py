@@ -47,6 +47,8 @@ def position_before_numbering(text: str, position: int) -> int:
 
 
 def _names(text: str) -> set[str]:
+    if "$" not in text and "?" not in text:  # Texts that are planned are long, and mostly without any.
+        return set()
     return {lexeme.text[1:] for lexeme in scan(text) if lexeme.kind is Kind.PARAMETER}
 
 

@@ -121,6 +121,34 @@ def compact(batch: pa.RecordBatch) -> pa.RecordBatch:
     return pa.RecordBatch.from_arrays(columns, names=batch.schema.names)
 
 
+def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
+    """As `compact`, but types that only a field tells stay what they are."""
+    import pyarrow as pa
+
+    columns = compact(batch).columns
+    fields = [field.with_type(column.type) for field, column in zip(batch.schema, columns, strict=True)]
+    return pa.RecordBatch.from_arrays(columns, schema=pa.schema(fields))
+
+
+def packed(batch: pa.RecordBatch) -> bytes:
+    """A batch with its schema and the dictionaries of its enums, as an Arrow stream that is not compressed."""
+    import pyarrow as pa
+
+    sink = pa.BufferOutputStream()
+    with pa.ipc.new_stream(sink, batch.schema) as writer:
+        writer.write_batch(batch)
+    stream: bytes = sink.getvalue().to_pybytes()
+    return stream
+
+
+def unpacked(stream: bytes) -> Iterator[pa.RecordBatch]:
+    """What `packed` was called on."""
+    import pyarrow as pa
+
+    with pa.ipc.open_stream(pa.py_buffer(stream)) as reader:
+        yield from reader
+
+
 def parts(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
     """The batch in slices that are small enough for a chunk."""
     count = min(batch.num_rows, -(-batch.nbytes // CHUNK_BYTES))

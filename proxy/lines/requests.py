@@ -35,7 +35,7 @@ class Statements:
     """Run these. sql: any number of statements; one if there are parameters.
 
     exact: whether moments and intervals come as the texts that DuckDB prints. arrow: whether rows come as Arrow, which
-    nodes ask each other for.
+    nodes ask each other for. exchange: which rows of other nodes it reads, or how its own are offered to them.
     """
 
     id: Id
@@ -44,6 +44,7 @@ class Statements:
     rows_per_line: int = 1
     exact: bool = False
     arrow: bool = False
+    exchange: dict[str, Any] | None = None
 
 
 @dataclass(frozen=True, slots=True)

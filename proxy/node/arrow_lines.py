@@ -5,12 +5,13 @@ A text is an Arrow stream in base64, so that all that moves lines can move these
 
 from __future__ import annotations
 
-import json
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import pyarrow as pa
+
+from duckraft.engine.storage.rows import packed, unpacked
 
 if TYPE_CHECKING:
     from ..client.session import LineRows
@@ -28,14 +29,10 @@ def read_schema(told: str) -> pa.Schema:
 
 def line(batch: pa.RecordBatch) -> bytes:
     """A batch as a line."""
-    sink = pa.BufferOutputStream()
-    with pa.ipc.new_stream(sink, batch.schema) as writer:
-        writer.write_batch(batch)
-    return json.dumps([[b64encode(sink.getvalue()).decode()]]).encode() + b"\n"
+    return b'[["' + b64encode(packed(batch)) + b'"]]\n'
 
 
 def batches(lines: LineRows) -> Iterator[pa.RecordBatch]:
     """The batches in these lines. Raises errors.Error."""
     while found := lines.fetchmany(1):
-        with pa.ipc.open_stream(pa.py_buffer(b64decode(found[0][0]))) as reader:
-            yield from reader
+        yield from unpacked(b64decode(found[0][0]))

@@ -90,6 +90,7 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             told.append(Told(links))
 
         member = ClusterMember(options.member, running, prepare=prepare, failed=ending.fail)
+        running.callback(sessions[0].exchange.close)
         duties = _take_up(member, sessions[0])
         running.callback(duties.close)
         told[0].know(member.data.replica, duties)

@@ -24,6 +24,7 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.planner.balancing import Reader
 from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.replication.replica import Replica
+from duckraft.engine.storage.rows import packed, unpacked
 
 from .duties import Duties
 from .links.links import Links
@@ -118,7 +119,7 @@ class NodeReads:
         with closing(self._links.ask(node, _READ, request, _ASK_S)) as answer:
             for piece in answer:
                 if piece:
-                    yield from _unpacked(piece)
+                    yield from unpacked(piece)
                 else:
                     yield None
 
@@ -144,22 +145,4 @@ class NodeReads:
         mark, shard = json.loads(head)
         with closing(self._replica.marked.read(mark, shard, query)) as rows:
             for batch in rows:
-                yield b"" if batch is None else _packed(batch)
-
-
-def _packed(batch: pa.RecordBatch) -> bytes:
-    """A batch with its schema and the dictionaries of its enums."""
-    import pyarrow as pa
-
-    sink = pa.BufferOutputStream()
-    with pa.ipc.new_stream(sink, batch.schema) as writer:
-        writer.write_batch(batch)
-    packed: bytes = sink.getvalue().to_pybytes()
-    return packed
-
-
-def _unpacked(piece: bytes) -> Iterator[pa.RecordBatch]:
-    import pyarrow as pa
-
-    with pa.ipc.open_stream(pa.py_buffer(piece)) as reader:
-        yield from reader
+                yield b"" if batch is None else packed(batch)

@@ -6,7 +6,7 @@
 
 Promises: the session works for the same client, who has logged in once; its user's rights are looked at there as here.
 A node trusts the others in that, which have proved that they belong to the cluster. Rows that a statement there reads
-go ahead of it, as fast as the other node can keep them.
+go ahead of it, as fast as the other node can keep them, or are fetched from third ones (`exchange.py`).
 Leaves to others: what is sent there (`duckraft.engine.running`), the connections (`links`).
 """
 
@@ -14,15 +14,18 @@ from __future__ import annotations
 
 import asyncio
 import json
+import secrets
 import socket
 import weakref
 from base64 import b64decode, b64encode
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import asdict, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
+from duckraft.engine.gateway.groups import Offer
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
 from duckraft.engine.results.result import Result
@@ -39,6 +42,7 @@ from ..lines.connection import Job, LinesConnection, Message, check_cancelled
 from ..lines.states import State
 from ..server import Server
 from ..spool import Spool
+from .exchange import Exchange
 from .links.links import Links
 from .links.services import Peer
 
@@ -52,6 +56,8 @@ _SERVICE, _WITHOUT_ROWS = "session-with-rows", "session"
 _ROWS, _ROWS_END = b'{"rows":"', b'"}'
 _WANTS_ARROW = b'{"arrow": true, '
 """How the line of a statement begins whose rows are to come as Arrow."""
+_EXCHANGES = b'{"exchange": '
+"""How that of a statement begins which offers its rows to other nodes, or reads theirs."""
 _STARTED_S = 10.0
 """How long a client of another node waits for this node's server, which may be about to start."""
 _LINE_BYTES_MAX = 256 << 20
@@ -63,6 +69,7 @@ class NodeSessions:
 
     def __init__(self, links: Links) -> None:
         self._links = links
+        self.exchange = Exchange(links)
         self._server: Future[Server] = Future()
         self._opened: dict[int, weakref.WeakSet[NodeSession]] = {}
         """Those at other nodes, by the node's number."""
@@ -85,6 +92,8 @@ class NodeSessions:
         told = asdict(client)
         if client.identity == client.user.lower():
             del told["identity"]  # Nodes of earlier versions know no other one, nor this field.
+        if not client.is_reader:
+            del told["is_reader"]
         argument = json.dumps(told).encode()
         takes_rows = True
         try:
@@ -121,7 +130,8 @@ class NodeSessions:
         try:
             server = self._server.result(_STARTED_S)
             connected.setblocking(False)
-            taken = server.loop.connect_accepted_socket(lambda: NodeConnection(server, client), connected)
+            connection = partial(NodeConnection, server, client, self.exchange)
+            taken = server.loop.connect_accepted_socket(connection, connected)
             try:
                 asyncio.run_coroutine_threadsafe(taken, server.loop)
             except RuntimeError:  # The loop has ended.
@@ -137,13 +147,15 @@ class NodeSession(RemoteSession):
     """The end at the client's node. It is closed as soon as the other node is known to be gone.
 
     takes_rows: whether the other end knows `hand_in`. whose: what errors call the cluster of the other node, if that is
-    not this one's and cannot do what is asked now.
+    not this one's and cannot do what is asked now. place: where that node listens, for those who fetch its offers.
     """
 
     def __init__(self, wire: Wire, *, takes_rows: bool) -> None:
         super().__init__(wire)
         self.takes_rows = takes_rows
         self.whose = ""
+        self.place = ""
+        self._exchange: dict[str, Any] | None = None
 
     def execute(self, sql: str, parameters: Parameters = None, *, arrow: WantsArrow | None = None) -> Result:
         """Run one statement there. Raises errors.Error."""
@@ -166,7 +178,26 @@ class NodeSession(RemoteSession):
         data = b"" if rows is None else b64encode(arrow_rows([rows]).data)
         self._send(_ROWS + data + _ROWS_END + b"\n")
 
+    def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
+        """Run a query there, whose rows other nodes can fetch then. Raises errors.Error."""
+        name = secrets.token_hex(16)
+        self._exchanging({"offer": name, "is_dealt": is_dealt}, sql, parameters)
+        return Offer(self.place, name)
+
+    def take(self, sql: str, offers: Sequence[Offer], part: int) -> None:
+        """Run a statement there that reads a part of each offer as the table HANDED_IN. Raises errors.Error."""
+        self._exchanging({"take": [asdict(offer) for offer in offers], "part": part}, sql, None)
+
+    def _exchanging(self, exchange: dict[str, Any], sql: str, parameters: Parameters) -> None:
+        self._exchange = exchange
+        try:
+            self.execute(sql, parameters).close()
+        finally:
+            self._exchange = None
+
     def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
+        if self._exchange is not None:
+            return {"exchange": self._exchange}
         if isinstance(arrow, Always) and arrow.is_exact:
             return {"arrow": True}
         return super()._wishes(arrow)
@@ -195,9 +226,12 @@ class NodeConnection(LinesConnection):
 
     is_limited = False  # The client was counted where it connected.
 
-    def __init__(self, server: Server, client: Client) -> None:
+    def __init__(self, server: Server, client: Client, exchange: Exchange) -> None:
         super().__init__(server)
         self._client = client
+        self._offers = exchange
+        self._offer = ""
+        """The name of the rows that it offers to other nodes."""
         self._state = State.READY
         self.is_heard_first = False
         self._reader = requests.Reader(_LINE_BYTES_MAX, _read_line)
@@ -222,9 +256,13 @@ class NodeConnection(LinesConnection):
             self._keep(message.data)
         else:
             super().handle(message)
+        if self._offer and not self.in_transaction:
+            self._withdraw()
 
     def execute(self, sql: str, request: requests.Statements) -> Result:
         """Run one statement of a request, over the rows that came ahead if it reads them. Raises errors.Error."""
+        if request.exchange is not None:
+            return self._exchanging(sql, request.parameters, request.exchange)
         kept = self._kept
         arrow: WantsArrow | None = texts if request.exact else None
         if request.arrow:
@@ -237,6 +275,25 @@ class NodeConnection(LinesConnection):
             return self.session.execute(sql, request.parameters, kept.reader(), arrow=arrow)
         finally:
             self._forget()
+
+    def _exchanging(self, sql: str, parameters: Parameters, told: Mapping[str, Any]) -> Result:
+        """Run a statement that offers its rows, or reads what others offer. Raises errors.Error."""
+        if "take" in told:
+            rows = self._offers.fetch([Offer(**one) for one in told["take"]], told["part"])
+            with rows:
+                return self.session.execute(sql, parameters, rows)
+        from duckraft.engine.running.grouped.offering import offer  # Late: it needs Arrow.
+
+        self._withdraw()
+        result = self.session.execute(sql, parameters, arrow=exactly)
+        offered = offer(result, self.server.database.gateway.scratch.path, is_dealt=told["is_dealt"])
+        self._offer = told["offer"]
+        self._offers.offer(self._offer, offered)
+        return Result((), result.tag)
+
+    def _withdraw(self) -> None:
+        self._offers.withdraw(self._offer)
+        self._offer = ""
 
     def _send_rows(self, job: Job, result: Result) -> int:
         if not result.comes_as_arrow or not job.request.arrow:
@@ -256,6 +313,7 @@ class NodeConnection(LinesConnection):
     def ended(self) -> None:
         """The connection is over, perhaps before the statement came that its rows were for."""
         self._forget()
+        self._withdraw()
         super().ended()
 
     def _keep(self, data: bytes) -> None:
@@ -291,7 +349,9 @@ def _read_line(line: bytes) -> requests.Request | None:
     """A line from another node: rows are long, and need no parser."""
     if line.startswith(_ROWS):
         return requests.Rows(line[len(_ROWS) : -len(_ROWS_END)])
-    if not line.startswith(_WANTS_ARROW):
-        return requests.read_line(line)
-    request = requests.read_line(b"{" + line[len(_WANTS_ARROW) :])
-    return replace(request, arrow=True) if isinstance(request, requests.Statements) else request
+    request = requests.read_line(line)
+    if not isinstance(request, requests.Statements):
+        return request
+    if line.startswith(_EXCHANGES):
+        return replace(request, exchange=json.loads(line)["exchange"])
+    return replace(request, arrow=True) if line.startswith(_WANTS_ARROW) else request

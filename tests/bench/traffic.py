@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 from collections.abc import Mapping
+from pathlib import Path
 
 _CONNECTION = re.compile(
     r"^ESTAB\s+\d+\s+\d+\s+(\S+)\s+(\S+)\s+.*?pid=(\d+).*\n.*?\bbytes_sent:(\d+)", re.MULTILINE
@@ -23,6 +24,12 @@ def sent(node_of: Mapping[int, str]) -> Sent:
         for (here, there), (node, count) in found.items()
         if node is not None and found.get((there, here), (node, 0))[0] not in (node, None)
     }
+
+
+def over_loopback() -> int:
+    """All bytes that the processes of this machine have sent each other so far, by closed connections, too."""
+    lines = Path("/proc/net/dev").read_text().splitlines()
+    return next(int(line.split(":")[1].split()[0]) for line in lines if line.strip().startswith("lo:"))
 
 
 def between(before: Sent, after: Sent) -> int:

@@ -24,10 +24,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias
 
+from duckraft.engine.coordination.groups import node_of_member
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 from duckraft.proxy.client import connect_remote
-from duckraft.proxy.node.groups.group_node import node_of_member
 from duckraft.proxy.node.links.frames import HEADER_BYTES
 from duckraft.proxy.node.ports import free_ports
 

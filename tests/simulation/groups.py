@@ -2,7 +2,8 @@
 
 A group does what it is asked in one step, may make the asker wait, and its primary may be lost: then open transactions
 and holds are gone, and what is committed or prepared is not. One that is cut off goes on for those who are with it.
-Answers get lost; coordinators go away at any point. The clock of each group jumps, forth and back.
+Answers get lost; coordinators go away at any point. The clock of each group jumps, forth and back. A reader may
+have a replica look in the place of a primary, a while after that has begun to hold its commits.
 
 What must hold (anything else raises Violation):
 - a reader sees each transaction in all groups that it reads or in none;
@@ -90,6 +91,10 @@ class Bug(Enum):
     """A hold counts as whole if its time is not over, by a clock that may have gone back."""
     FORGOTTEN_BY_CLOCK = auto()
     """A decision is forgotten when it is old by the time that was noted with it, by a clock that may have gone back."""
+    REPLICA_BEHIND = auto()
+    """A replica shows what it has, which may lack the last commit."""
+    REPLICA_LATE = auto()
+    """A replica looks when it is known already that nothing prepared is decided."""
 
 
 class GoneError(Exception):
@@ -122,6 +127,13 @@ class Share:
 
     group: str
     key: int
+
+
+@dataclass(frozen=True, slots=True)
+class Follow:
+    """What a replica shows once it has caught up with whoever is the primary now."""
+
+    group: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,10 +257,13 @@ class Simulation:
 
     def _read(self, groups: Sequence[str]) -> Steps[None]:
         began_s = self._events.now_s
-        yield from cut(groups)
         found: dict[str, Sequence[Change]] = {}
+        followed = [group for group in groups if self._events.chance(0.3)]
+        yield from _following(cut(groups), followed, found, is_late=self._bug is Bug.REPLICA_LATE)
+        self.counts["read at replicas"] += bool(found)
         for group in groups:
-            found[group] = yield Read(group)
+            if group not in found:
+                found[group] = yield Read(group)
             yield RollBack(group)
         self._check(began_s, found)
         self.counts["read"] += 1
@@ -419,6 +434,8 @@ class Simulation:
                 if self._bug is Bug.HOLD_BY_CLOCK and group.overtaken.pop(asker, -math.inf) > now_s:
                     return True
                 return group.holds.pop(asker, None) is not None or self._bug is Bug.EXPIRY_UNNOTICED
+            case Follow():
+                return tuple(group.shown[: -1 if self._bug is Bug.REPLICA_BEHIND else None])
             case Read():
                 return self._find(group, asker).shown
         return None
@@ -489,6 +506,28 @@ class Simulation:
 
 
 _WAIT = object()
+
+
+def _following(
+    steps: Steps[None], groups: Sequence[str], found: dict[str, Sequence[Change]], *, is_late: bool
+) -> Generator[Any, Any, None]:
+    """A cut in which replicas of these groups look behind each hold, as `running/grouped/moments.py` has them do."""
+    go_on = partial(steps.send, None)
+    while True:
+        try:
+            wanted = go_on()
+        except StopIteration:
+            return
+        try:
+            if is_late and isinstance(wanted, LetGo) and wanted.group in groups:
+                found[wanted.group] = yield Follow(wanted.group)
+            answer = yield wanted
+            if not is_late and isinstance(wanted, Hold) and wanted.group in groups:
+                found[wanted.group] = yield Follow(wanted.group)
+        except Error as error:
+            go_on = partial(steps.throw, error)
+        else:
+            go_on = partial(steps.send, answer)
 
 
 def _decided_first(steps: Steps[Sequence[str]]) -> Generator[Any, Any, None]:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import uuid
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 
 from ...catalog.model import Table
 from ...gateway.connections import SessionConnections
@@ -38,7 +38,12 @@ _SAFE = re.compile(
 
 def must_be_staged(table: Table) -> bool:
     """Whether the table has a column whose values Arrow might change, or cannot move."""
-    return not all(_SAFE.fullmatch(column.type) for column in table.columns)
+    return not arrow_moves(table.columns)
+
+
+def arrow_moves(columns: Iterable[Column]) -> bool:
+    """Whether Arrow leaves the values of all these as they are, and can pick some of their rows."""
+    return all(_SAFE.fullmatch(column.type) for column in columns)
 
 
 def load_staged(connections: SessionConnections, writers: dict[int, ShardWriter], job: Load) -> Loaded:

@@ -166,6 +166,8 @@ def _attempt(
     own = context.connections.transactions
     transaction = own.explicit
     try:
+        if context.client.is_reader:
+            return _read_for_other(context, cluster, statement, parameters, run_here)
         if cluster.is_primary and context.at_primary.is_idle:
             return _run_on_primary(context, cluster, statement, parameters, run_here)
         if context.client.node:
@@ -178,6 +180,17 @@ def _attempt(
         if is_as_before and not transaction.has_written:
             raise
         raise transaction_lost() from None
+
+
+def _read_for_other(
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: RunHere
+) -> Result:
+    """Run what another node has chosen this one for. Its transactions begin with HOLD SNAPSHOT."""
+    is_alone = context.connections.transactions.explicit is None
+    takes_moment = is_alone or statement.kind is StatementKind.TRANSACTION
+    if takes_moment and _READS_NOTHING.match(statement.written) is None:
+        context.reads.wait(cluster)
+    return run_here(context, statement, parameters)
 
 
 def _run_on_primary(

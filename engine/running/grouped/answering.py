@@ -25,12 +25,11 @@ from ...sql.fingerprint import number_parameters
 from ...sql.parameters import parameters_in
 from ...sql.reader import Reader
 from ...storage import duck
-from ...storage.rows import HANDED_IN, parts
+from ...storage.rows import HANDED_IN, parts, without_views
 from ...types import Parameters, quote_identifier
 from ..changing.temporary import note_temporaries
 from ..context import Context
 from .feeding import carried_answer
-from .loading import without_views
 from .naming import read_in
 from .sessions import GroupSessions, groups_of
 

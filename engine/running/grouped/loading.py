@@ -15,7 +15,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ...catalog.model import GroupedTable
 from ...errors import Error, QueryCanceledError
@@ -24,13 +24,14 @@ from ...results.opening import exactly
 from ...sharding import SpreadStrategy
 from ...sql.parameters import parameters_in
 from ...storage import duck, interruption
-from ...storage.rows import HANDED_IN, compact, parts
+from ...storage.rows import HANDED_IN, parts, without_views
 from ...threads import start_thread
 from ...types import Column, Parameters, quote_identifier
 from ..changing.job import SHARD, no_shard
 from ..changing.staged import must_be_staged
 from ..context import Context
 from ..reading.channel import Channel
+from .at_once import at_once
 from .sessions import GroupSessions
 
 if TYPE_CHECKING:
@@ -41,8 +42,6 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...results.result import Result
     from ..changing.scatter import Piece, ShardNumbers
-
-T = TypeVar("T")
 
 _BATCH_ROWS = 32_768
 _QUEUED_BATCHES = 4
@@ -130,7 +129,7 @@ def load(
     def insert(group: str) -> Result:
         return sessions.execute(group, job.insert, parameters_in(job.tail, job.parameters))
 
-    return [*map(insert, groups)] if sending.count < _MANY_ROWS else _at_once(insert, groups)
+    return [*map(insert, groups)] if sending.count < _MANY_ROWS else at_once(insert, groups)
 
 
 def _batches(context: Context, job: GroupLoad) -> Generator[pa.RecordBatch]:
@@ -202,15 +201,6 @@ def _cut_by_duckdb(
                 yield place, Piece(batch)
 
 
-def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
-    """As `storage.rows.compact`, but types that only a field tells stay what they are."""
-    import pyarrow as pa
-
-    columns = compact(batch).columns
-    fields = [field.with_type(column.type) for field, column in zip(batch.schema, columns, strict=True)]
-    return pa.RecordBatch.from_arrays(columns, schema=pa.schema(fields))
-
-
 def _no_shard(job: GroupLoad, rows: pa.RecordBatch, numbers: pa.Array) -> Error:
     """The error that names the first row that no part takes."""
     import pyarrow.compute as compute
@@ -279,25 +269,3 @@ class _Sending:
         except BaseException as error:  # Raised again by the thread that runs the statement.
             self.failure = self.failure or error.with_traceback(None)
             self.stop()
-
-
-def _at_once(run: Callable[[str], T], groups: Sequence[str]) -> list[T]:
-    """What `run` returns for each group, all running at the same time. Raises the first error when all have ended."""
-    found: dict[str, T] = {}
-    errors: list[BaseException] = []
-
-    def keep(group: str) -> None:
-        try:
-            found[group] = run(group)
-        except BaseException as error:  # Raised again below.
-            errors.append(error.with_traceback(None))
-
-    threads = [
-        start_thread(contextvars.copy_context().run, keep, group, name=f"duckraft-insert-{group}")
-        for group in groups
-    ]
-    for thread in threads:
-        thread.join()
-    if errors:
-        raise errors[0]
-    return [found[group] for group in groups]

@@ -13,7 +13,8 @@ import time
 from collections.abc import Callable, Collection
 from functools import partial
 
-from ...errors import Error, SerializationError
+from ...errors import Error, Notice, SerializationError
+from ...gateway.consistency import Consistency
 from ...groups.cuts import cut
 from ...groups.steps import HOME, Ask, Hold
 from ...sql.isolation import Isolation
@@ -21,9 +22,10 @@ from ...storage import interruption
 from ...transactions.transaction import Transaction
 from ...types import quote_identifier
 from ..context import Context
+from . import replicas
 from .asking import ask, carry_out
 from .home import may_lag, transact_at_home
-from .sessions import GroupSessions, groups_of, sessions_of
+from .sessions import GroupSessions, groups_of, is_loss, sessions_of
 
 _TIMEOUT_S = 10.0
 
@@ -33,10 +35,13 @@ def reading(
     sessions: GroupSessions,
     groups: Collection[str],
     look_at_home: Callable[[], object] | None = None,
+    *,
+    is_large: bool = False,
 ) -> GroupSessions:
     """The sessions on which a query reads these groups: the given ones, or some that they lend. Raises errors.Error.
 
-    look_at_home: takes a snapshot of the session's own database, which is to be of the same moment.
+    look_at_home: takes a snapshot of the session's own database, which is to be of the same moment. is_large:
+    whether other nodes than primaries may as well read (`replicas.py`).
     """
     looks = {} if look_at_home is None else {HOME: look_at_home}
     if has_entered(context, sessions, groups):
@@ -47,14 +52,51 @@ def reading(
     lent = sessions.lend()
     try:
         if looks or len(groups) > 1:
-            _Cutting(lent, looks).run(lambda: [*looks, *groups])
+            _read_together(context, lent, groups, looks, is_large=is_large)
         else:
-            for group in groups:
-                lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
+            _read_apart(context, lent, groups)
     except BaseException:
         sessions.give_back(lent)
         raise
     return lent
+
+
+def _read_together(
+    context: Context,
+    lent: GroupSessions,
+    groups: Collection[str],
+    looks: dict[str, Callable[[], object]],
+    *,
+    is_large: bool,
+) -> None:
+    """Have all see one moment. Raises errors.Error."""
+    wanted = [*looks, *groups]
+    for group, node in replicas.in_turn(context, lent, groups).items() if is_large else ():
+        # It catches up before anybody holds commits, and once more while they do.
+        follow = partial(replicas.follow, context, lent, group, node)
+        if follow():
+            looks = looks | {group: follow}
+    try:
+        _Cutting(lent, looks).run(lambda: wanted)
+    except Error as error:
+        if context.reads.consistency is not Consistency.WEAK or HOME in looks or not is_loss(error):
+            raise
+        lent.roll_back()
+        _read_apart(context, lent, groups)
+        context.notices.append(
+            Notice(
+                "the groups were not read as of one moment, and may show a part of a transaction",
+                detail=error.message,
+                severity="WARNING",
+            )
+        )
+
+
+def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) -> None:
+    """Have each group show a moment of its own. Raises errors.Error."""
+    for group in groups:
+        if replicas.read_alone(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
+            lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
 
 
 def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 
 from ...catalog.grouped import planned_over
 from ...catalog.model import GroupedTable
+from ...gateway.gateway import Gateway
 from ...gateway.listing import listing_sql
 from ...planner.analysis import analyse
+from ...planner.cache import CAPACITY, LONGEST_TEXT
 from ...sql.classify import StatementKind
 from ...sql.clauses import parse_create_table
 from ...sql.copy_to import parse_copy_to
 from ...sql.explain import parse_explain
-from ...sql.fingerprint import number_parameters
+from ...sql.fingerprint import lately, number_parameters
 from ...sql.lexer import significant
 from ...sql.locking import LockTable, parse_lock, without_row_locks
 from ...sql.names import folded, name_at, object_name
@@ -34,6 +36,13 @@ _HAS_TARGET = _CHANGES_ROWS | {
 _UPKEEP = frozenset({"VACUUM", "ANALYZE", "FULL", "VERBOSE", "CHECKPOINT", "FORCE"})
 
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
+
+
+class _KnownReads(dict[Hashable, Sequence[GroupedTable]]):
+    """What `read_in` has found in a database, by the shape of the text and all else that it depends on."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        super().__init__()
 
 
 def named(context: Context, statement: Statement) -> list[GroupedTable]:
@@ -109,12 +118,21 @@ def read_in(context: Context, query: str, *, is_change: bool = False) -> Sequenc
     """Those that a query, or a change with all that it has, names where tables stand."""
     if not query:
         return []
-    catalog = planned_over(context.gateway.catalog, groups_of(context), context.temporaries)
-    analysis = analyse(number_parameters(query), catalog, must=not is_change)
-    if analysis is None:
-        return []  # DuckDB runs it as it is; the view of the table says that it cannot be read so.
-    grouped = context.gateway.catalog.grouped
-    return [grouped[ref.table.key] for ref in analysis.refs]
+    catalog, known = context.gateway.catalog, context.gateway.shared(_KnownReads)
+    shape = lately(query) if len(query) <= LONGEST_TEXT else None
+    key = None if shape is None else (shape[0], catalog.version, context.temporaries, is_change)
+    found = known.get(key)
+    if found is None:
+        planned = planned_over(catalog, groups_of(context), context.temporaries)
+        analysis = analyse(number_parameters(query), planned, must=not is_change)
+        if analysis is None:
+            return []  # DuckDB runs it as it is; the view of the table says that it cannot be read so.
+        found = tuple(catalog.grouped[ref.table.key] for ref in analysis.refs)
+        if len(known) >= CAPACITY:
+            known.clear()
+        if key is not None:
+            known[key] = found
+    return found
 
 
 def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:

@@ -25,15 +25,23 @@ from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
     from ...planner.plan import Fragment, Plan
+    from ..reading.forms import Forms
+
+_MARK = "OVER GROUPS "
+"""Before the texts by which plans and shapes are kept: their places are no shards of this database."""
 
 
 @dataclass(frozen=True, slots=True)
 class GroupPlan:
-    """A plan whose shards are groups. groups: by the places of its tables. reads_here: whether it reads others, too."""
+    """A plan whose shards are groups. groups: by the places of its tables. reads_here: whether it reads others, too.
+
+    forms: what is known of its fragments.
+    """
 
     plan: Plan
     groups: Sequence[str]
     reads_here: bool
+    forms: Forms
 
     def group_of(self, place: int) -> str:
         """Who reads at a place: a group, or nobody else than this database (empty).
@@ -71,10 +79,10 @@ def plan_over(
     groups = groups_for(tables)
     key = None if as_written or context.temporaries else cache_key(context, sql, parameters)
     if key is not None:
-        key = f"over groups\0{key}"
+        key = _MARK + key
         known = context.plans.plan(key, parameters, context.gateway.catalog.version)
         if known is not None:
-            return GroupPlan(known, groups, _reads_here(groups, known))
+            return _over(context, sessions, known, groups)
     catalog = planned_over(context.gateway.catalog, groups, context.temporaries, with_others=True)
 
     statistics = GroupStatistics(context.gateway, sessions, groups)
@@ -92,7 +100,24 @@ def plan_over(
         )
     if key is not None:
         context.plans.keep_plan(key, parameters, planned)
-    return GroupPlan(plan, groups, _reads_here(groups, plan))
+        if planned.shape is not None and plan.tier is Tier.ROUTE:
+            context.plans.keep(_MARK + sql, planned.shape)
+    return _over(context, sessions, plan, groups)
+
+
+def known_group(
+    context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters
+) -> str | None:
+    """The group that has all that a query of this shape needs with these values; None if that is not known."""
+    if context.temporaries or not context.plans_are_shared:
+        return None
+    place = context.plans.shard(_MARK + sql, parameters, context.gateway.catalog.version)
+    return None if place is None else groups_for(tables)[0 if place == REFERENCE_SHARD else place]
+
+
+def _over(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
+    forms = sessions.forms.of(plan, context.gateway.settings_version)
+    return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
 
 
 def _is_here(groups: Sequence[str], table: Table) -> bool:

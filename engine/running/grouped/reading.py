@@ -2,39 +2,50 @@
 
 What else a query reads is read here: tables of this database go to the groups where that moves less, all others meet
 the rows of the groups here.
+Promises: outside of transactions, a node that is lost before there are rows to give fails no query.
 Leaves to others: plans (`planning.py`), which moment the groups show (`moments.py`), what is seen here (`beside.py`),
 bringing the parts together (`reading/streamed.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Generator, Iterable, Sequence
+import time
+from collections.abc import Callable, Collection, Generator, Sequence
 from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...errors import DataError, ProgrammingError
+from ...errors import DataError, Error, OperationalError, ProgrammingError
+from ...planner.spreading import bytes_read
 from ...planner.tier import Tier
 from ...results.opening import exactly
 from ...results.result import Result
-from ...storage import duck
+from ...storage import duck, interruption
+from ...storage.rows import HANDED_IN
 from ...system_tables.filling import fill_system_tables
-from ...types import Parameters, quote_identifier
+from ...types import Parameters
 from ..context import Context
 from ..explaining import check_binds
+from ..holding import is_refusal
 from ..reading import streamed
-from . import moments
+from . import moments, replicas
 from .beside import read_beside
-from .moved_rows import MovedRows
-from .planning import GroupPlan, plan_over
-from .sessions import GroupSessions
+from .moved_rows import MovedRows, stand_in
+from .planning import GroupPlan, known_group, plan_over
+from .sessions import GroupSessions, is_loss
+from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...catalog.model import GroupedTable, Table
+    from ...catalog.model import GroupedTable
     from ...gateway.connections import SessionConnections
-    from ...planner.plan import Fragment, Move
+    from ...planner.plan import Fragment
+
+_LOST = "a node was lost that read for this query"
+_TRIES = 4
+_WAITED_S = 2.0
+"""Who is refused after so long has waited for a group's new primary already."""
 
 
 class GroupReads:
@@ -43,29 +54,41 @@ class GroupReads:
     lender: who gets the sessions back when nothing more is read; None if they are in the user's transaction.
     """
 
-    def __init__(self, sessions: GroupSessions, planned: GroupPlan, lender: GroupSessions | None) -> None:
+    def __init__(
+        self,
+        context: Context,
+        sessions: GroupSessions,
+        planned: GroupPlan,
+        parameters: Parameters,
+        lender: GroupSessions | None,
+    ) -> None:
         self._sessions = sessions
         self._planned = planned
         self._lender = lender
-        self._moved = MovedRows(sessions)
+        self._is_in_transaction = lender is None
+        self._moved = MovedRows(context, sessions, planned, parameters)
 
     def look(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
-        """Connections that know the columns of the tables, and no rows. The groups look when they are asked."""
-        del moves
-        return {number: connections.new_shard(None) for number in numbers}
+        """No connection has a snapshot: the groups have theirs, and any knows the columns of the tables."""
+        del connections, numbers, moves
+        return {}
 
-    def text(self, fragment: Fragment, shard: int, moved: Callable[[Move], str] | None = None) -> str:
+    def text(self, fragment: Fragment, shard: int) -> str:
         """What a group runs. It has the tables under the names that users give them."""
         del shard
-        return fragment.sql(_name, moved or self._moved.name)
+        return self._moved.text(fragment)
 
-    takes_rows = True
+    are_apart = True
 
-    def take(self, shard: int, move: Move, batches: Iterable[pa.RecordBatch], select: str) -> None:
-        """Bring rows to the group that needs them. Raises errors.Error."""
-        self._moved.take(self.node_of(shard), move, batches, select)
+    def bring(self, fragment: Fragment) -> None:
+        """Bring the groups of a fragment what it needs of others. Raises errors.Error."""
+        self._moved.bring(fragment)
+
+    def stand_in(self, fragment: Fragment) -> str:
+        """A text that has the columns of a fragment here."""
+        return stand_in(fragment)
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
         """Each group reads once: it has all its parts of a table as one."""
@@ -90,17 +113,20 @@ class GroupReads:
         """The rows of a query in a group. Raises errors.Error."""
         del settings, here  # The session there has them.
         group = self.node_of(shard)
-        with closing(self._sessions.execute(group, sql, parameters, arrow=exactly)) as result:
-            yield from result.batches()
+        reader = self._sessions.reader(group)
+        try:
+            with closing(reader.execute(group, sql, parameters, arrow=exactly)) as result:
+                yield from result.batches()
+        except Error as error:
+            raise _as_told(error) from None
 
     def close(self) -> None:
         """Nothing more is read. Closing twice is fine."""
         lender, self._lender = self._lender, None
         if lender is not None:
-            self._sessions.roll_back()  # What it has made goes with it.
-        self._moved.drop()
-        if lender is not None:
-            lender.give_back(self._sessions)
+            lender.give_back(self._sessions)  # What was moved there goes with their transactions.
+        elif self._is_in_transaction:
+            self._moved.drop()
 
 
 def run_query(
@@ -111,10 +137,13 @@ def run_query(
     parameters: Parameters,
 ) -> Result:
     """Run a query that reads these tables over groups. Raises errors.Error."""
+    if (group := known_group(context, tables, sql, parameters)) is not None:
+        context.execution.tier, context.execution.was_known = Tier.ROUTE, True
+        return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
-        return run_plan(context, sessions, planned, sql, parameters)
+        return _first_rows(context, sessions, planned, sql, parameters)
     except (ProgrammingError, DataError) as error:
         if planned.plan.tier is Tier.ROUTE:
             raise
@@ -126,7 +155,41 @@ def run_query(
         if context.connections.transactions.explicit is not None:
             raise error from None
         planned = plan_over(context, sessions, tables, sql, parameters, as_written=True)
-        return run_plan(context, sessions, planned, sql, parameters)
+        return _first_rows(context, sessions, planned, sql, parameters)
+
+
+def _first_rows(
+    context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
+) -> Result:
+    """Run a query until it has rows to give. If a node is lost before, it begins anew with those that are left."""
+    transaction = context.connections.transactions.explicit
+    is_bound = transaction is not None and (sessions.begun or not transaction.isolation.sees_anew)
+    is_once = is_bound or HANDED_IN in sql or (transaction is not None and planned.reads_here)
+    left = 1 if is_once else _TRIES
+    while True:
+        began_s, left = time.monotonic(), left - 1
+        try:
+            return run_plan(context, sessions, planned, sql, parameters)
+        except Error as error:
+            has_waited = (
+                is_refusal(error) and error.message != _LOST and time.monotonic() - began_s > _WAITED_S
+            )
+            if has_waited or not left or not is_loss(error):
+                raise _as_told(error) from None
+        interruption.check()
+
+
+def _as_told(error: Error) -> Error:
+    """The same, unless the client would take it for the loss of its own connection."""
+    if error.sqlstate not in ("08001", "08006"):
+        return error
+    return OperationalError(
+        _LOST,
+        sqlstate="57P03",
+        detail=error.message,
+        hint="Send the query again: another node of its group will read.",
+        retryable=True,
+    )
 
 
 def run_plan(
@@ -136,13 +199,26 @@ def run_plan(
     plan = planned.plan
     context.execution.plan, context.execution.tier = plan, plan.tier
     if plan.tier is Tier.ROUTE and plan.shard is not None:
-        group = planned.group_of(plan.shard)
-        moments.has_entered(context, sessions, [group])
-        return passed_on(sessions.execute(group, sql, parameters, is_harmless=True))
+        return _run_in(context, sessions, planned.group_of(plan.shard), sql, parameters)
     start = partial(_start, context, sessions, planned, parameters)
     if planned.reads_here:
         return read_beside(context, sessions, planned.groups_read(), sql, start)
-    return start(moments.reading(context, sessions, planned.groups_read()))
+    known = GroupStatistics(context.gateway, sessions, planned.groups)
+    is_large = bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES
+    return start(moments.reading(context, sessions, planned.groups_read(), is_large=is_large))
+
+
+def _run_in(
+    context: Context, sessions: GroupSessions, group: str, sql: str, parameters: Parameters
+) -> Result:
+    """Have one group run the user's own text."""
+
+    def run(by: GroupSessions) -> Result:
+        return passed_on(by.execute(group, sql, parameters, is_harmless=True))
+
+    if moments.has_entered(context, sessions, [group]):
+        return run(sessions)
+    return replicas.read_alone(context, sessions, group, run) or run(sessions)
 
 
 def _start(
@@ -152,7 +228,7 @@ def _start(
     parameters: Parameters,
     read_by: GroupSessions,
 ) -> Result:
-    reads = GroupReads(read_by, planned, None if read_by is sessions else sessions)
+    reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
     try:
         return streamed.start(
             context.connections,
@@ -162,6 +238,7 @@ def _start(
             planned.places(),
             context.wants_arrow,
             reads,
+            planned.forms,
         )
     except BaseException:
         reads.close()
@@ -173,8 +250,3 @@ def passed_on(result: Result) -> Result:
     if not result.columns:
         return Result((), result.tag, rowcount=result.rowcount)
     return Result(result.columns, result.tag, rowcount=result.rowcount, source=result, on_close=result.close)
-
-
-def _name(table: Table) -> str:
-    """What a user of a group's database calls a table: a group plans as well as any database, if it knows the names."""
-    return f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"

@@ -1,7 +1,7 @@
 """The sessions that a session has on the databases of groups, and what of its transaction is there.
 
 Promises: a session there is opened when it is first needed, for the same client, with the settings of this one. It is
-at the group's primary, or refuses what is sent there.
+at the group's primary, or refuses what is sent there; only those of `GroupSessions.at` are at other nodes.
 Leaves to others: what is sent there, and the commit of what several groups have changed (`committing.py`).
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from ...errors import Error, NotSupportedError, OperationalError, SerializationError
 from ...groups.steps import HOME
@@ -21,13 +21,14 @@ from ...types import Parameters, quote_identifier
 from ..forwarding.at_primary import labelled
 from ..forwarding.repeated_settings import Setting, settings, statement
 from ..holding import is_refusal
+from ..reading.forms import KnownForms
 from .home import open_beside
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from ...gateway.cluster import PrimarySession
-    from ...gateway.groups import Groups
+    from ...gateway.groups import Groups, GroupSession
     from ...results.opening import WantsArrow
     from ..context import Context
 
@@ -40,12 +41,21 @@ class GroupSessions:
     """Those of one session. Used by its thread, and by those that read for it, one for each group.
 
     changed: the groups in which the open transaction has changed something. still: those in which it holds a
-    snapshot for a query.
+    snapshot for a query. read_by: by group, the sessions that read it in the place of these until `roll_back`.
+    used_last: by group, the node at which the session has; None for the primary. own_settings: beside the session's.
     """
 
-    def __init__(self, context: Context, groups: Groups) -> None:
+    def __init__(
+        self, context: Context, groups: Groups, lender: GroupSessions | None = None, node: str | None = None
+    ) -> None:
         self._context = context
         self._groups = groups
+        self._node = node
+        self._at: dict[str, GroupSessions] = {}
+        self.read_by: dict[str, GroupSessions] = {}
+        self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
+        self.forms = KnownForms()
+        self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, PrimarySession] = {}
         self._told: dict[str, dict[str, Setting]] = {}
         self._begun: set[str] = set()
@@ -73,15 +83,39 @@ class GroupSessions:
             return session
         if session is None:
             client = labelled(self._context, self._context.client)
-            session = self._sessions[group] = self._groups.open_session(group, client, _TIMEOUT_S)
+            session = self._sessions[group] = (
+                self._groups.open_session(group, client, _TIMEOUT_S)
+                if self._node is None
+                else self._groups.open_reader(group, self._node, client)
+            )
             self._told[group] = {}
+        if self._node is None:
+            self.used_last[group] = None
         told = self._told[group]
-        for name, setting in settings(self._context).items():
+        for name, setting in (settings(self._context) | self.own_settings).items():
             if told.get(name) != setting:
                 session.execute(statement(self._context, name, setting)).close()
                 told[name] = setting
         self._context.connections.on_interrupt.add(self.stop)
         return session
+
+    def exchanging(self, group: str) -> GroupSession:
+        """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
+        return cast("GroupSession", self.reader(group).open(group))
+
+    def reader(self, group: str) -> GroupSessions:
+        """Those that read a group."""
+        return self.read_by.get(group, self)
+
+    def replicas(self, group: str) -> Sequence[str]:
+        """The nodes at which a group can be read now, its primary first."""
+        return self._groups.replicas(group)
+
+    def at(self, node: str) -> GroupSessions:
+        """Others, at one of these nodes, for reads. They wait for no failover, and end with these."""
+        if node not in self._at:
+            self._at[node] = GroupSessions(self._context, self._groups, self, node)
+        return self._at[node]
 
     def begin(self, group: str, modes: str) -> None:
         """Begin a transaction there, unless one is open. modes: as behind BEGIN. Raises errors.Error."""
@@ -91,7 +125,7 @@ class GroupSessions:
 
     def lend(self) -> GroupSessions:
         """Others for one result alone, until `give_back`."""
-        return self._spare.pop() if self._spare else GroupSessions(self._context, self._groups)
+        return self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
 
     def give_back(self, lent: GroupSessions) -> None:
         """The result has ended, perhaps when nobody wanted it any more."""
@@ -114,6 +148,8 @@ class GroupSessions:
 
         is_harmless: whether it may be sent again when nobody knows what became of it.
         """
+        if self._node is not None:
+            return self.open(group).execute(sql, parameters, arrow=arrow)
         ends_s = time.monotonic() + _TIMEOUT_S
         while True:
             session = self.open(group)
@@ -157,6 +193,10 @@ class GroupSessions:
         for group in self.begun if groups is None else self.begun.intersection(groups):
             with suppress(Error):
                 self.end(group, "ROLLBACK")
+        if groups is None:
+            self.read_by.clear()
+            for there in self._at.values():
+                there.roll_back()
 
     def drop(self, group: str, table: str) -> None:
         """Take a temporary table away for good: the end of an open transaction might bring it back. Never raises."""
@@ -203,8 +243,8 @@ class GroupSessions:
     def close(self) -> None:
         """End all of them, with what they have open."""
         self._is_closed = True
-        for spare in self._spare:
-            spare.close()
+        for other in (*self._spare, *self._at.values()):
+            other.close()
         self._spare.clear()
         for session in self._sessions.values():
             session.close()
@@ -222,6 +262,11 @@ class GroupSessions:
         if group in self._begun:
             self._begun.discard(group)
             raise _lost(group)
+
+
+def is_loss(error: Error) -> bool:
+    """Whether an error says that a node was lost, has stopped, or cannot serve now: another one might."""
+    return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
 
 
 def _lost(group: str) -> SerializationError:

@@ -37,6 +37,8 @@ if TYPE_CHECKING:
     from ...planner.planner import Planned
     from .spread import Spread
 
+_BOUND_PLANS = 128
+
 
 def run_query(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Plan a query and start it. Raises errors.Error."""
@@ -96,8 +98,15 @@ def _checked(
     is_held = transaction.isolation is Isolation.REPEATABLE_READ or context.connections.snapshots.is_held
     if not is_held or not plan.fragments():
         return plan
+    # Other nodes call their temporary tables after the columns, so that one plan means the same for all of these.
+    may_be_known = bool(context.client.node) or not context.temporaries
+    if may_be_known and context.bound_plans.get(sql) is plan:
+        return plan
     with context.binder.given(parameters) as binder:
         if binder.describe(attached_sql(plan)) is not None:
+            if len(context.bound_plans) >= _BOUND_PLANS:
+                context.bound_plans.clear()
+            context.bound_plans[sql] = plan
             return plan
     from ...planner.gather import over_views
 

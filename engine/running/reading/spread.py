@@ -11,12 +11,12 @@ snapshots of the others (`marked.py`).
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Generator, Iterable, Sequence
+from collections.abc import Callable, Collection, Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from ...errors import InternalError, OperationalError
+from ...errors import OperationalError
 from ...gateway.cluster import SharedReads
 from ...planner.balancing import Reader
 from ...shards.binding import attached_text
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
     from ...gateway.connections import SessionConnections
-    from ...planner.plan import Fragment, Move
+    from ...planner.plan import Fragment
 
 log = logging.getLogger("duckraft.reading")
 
@@ -83,17 +83,18 @@ class Spread:
                 self.dealt.update(dict.fromkeys(shards, here))
         return snapshots
 
-    takes_rows = False  # They have all that a move would bring.
+    are_apart = False
 
-    def take(self, shard: int, move: Move, batches: Iterable[pa.RecordBatch], select: str) -> None:
-        """It is never asked to."""
-        del shard, move, batches, select
-        raise InternalError("rows were moved to a node that has them")
+    def bring(self, fragment: Fragment) -> None:
+        """They have all that a move would bring."""
 
-    def text(self, fragment: Fragment, shard: int, moved: Callable[[Move], str] | None = None) -> str:
+    def text(self, fragment: Fragment, shard: int) -> str:
         """What a node runs for a shard of a fragment: it has all shards attached."""
-        del moved
         return attached_text(fragment, shard)
+
+    def stand_in(self, fragment: Fragment) -> str:
+        """So has this one."""
+        return attached_text(fragment, fragment.shards[0])
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
         """Shards of a fragment by who reads them. place: the shard of the database for one of a fragment."""

@@ -8,7 +8,7 @@ has, and takes it for one row when it orders joins.
 Promises: all shards are read as of one moment. A few batches for each scan are in flight, no more. The first error of
 any shard ends the statement, and is the one that the user sees. What was opened or registered is gone after `close`.
 Other nodes of a cluster may read some of the shards (`spread.py`). Then nothing is moved: each node has what a move
-would bring. Groups of nodes have only what is theirs, and are sent it.
+would bring. Groups of nodes have only what is theirs, and bring each other the rest.
 Leaves to others: what is moved, and why (`planner/moving.py`); types that Arrow changes
 (`gateway/connections/transport.py`).
 """
@@ -19,16 +19,15 @@ import contextvars
 import queue
 import threading
 import uuid
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from functools import partial
-from itertools import chain
 from typing import TYPE_CHECKING, Protocol
 
 from ...catalog.model import REFERENCE_SHARD, Table
 from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
-from ...gateway.connections.transport import arrived, can_be_carried, leaving
+from ...gateway.connections.transport import arrived, leaving
 from ...gateway.recording import expect, work
 from ...planner.plan import Fragment, Move, Plan
 from ...results.opening import Opening, WantsArrow
@@ -38,8 +37,9 @@ from ...shards.names import shard_table
 from ...sql.parameters import check_parameters, parameters_in
 from ...storage import duck
 from ...threads import start_thread
-from ...types import Column, Parameters, Row, quote_identifier
+from ...types import Parameters, Row, quote_identifier
 from .channel import Channel
+from .forms import Forms, form_of
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -61,23 +61,24 @@ class Elsewhere(Protocol):
     def look(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
-        """Take snapshots of these shards; this process's connections to them, or such as know their columns."""
+        """Take snapshots of these shards; this process's connections to them, if it has the files."""
         ...
 
-    def text(self, fragment: Fragment, shard: int, moved: Callable[[Move], str] | None = None) -> str:
-        """What is run for a shard of a fragment. moved: names rows that were moved, for a text that runs here."""
+    def text(self, fragment: Fragment, shard: int) -> str:
+        """What is run for a shard of a fragment."""
         ...
 
     @property
-    def takes_rows(self) -> bool:
-        """Whether `take` must bring them what is moved."""
+    def are_apart(self) -> bool:
+        """Whether each has only what is its own, and one session by which it is read."""
         ...
 
-    def take(self, shard: int, move: Move, batches: Iterable[pa.RecordBatch], select: str) -> None:
-        """Have the reader of a shard keep rows of a move until `close`. Raises errors.Error.
+    def bring(self, fragment: Fragment) -> None:
+        """See to it that those who read a fragment have what its moves bring. Raises errors.Error."""
+        ...
 
-        batches: one at least. select: makes the columns what they were.
-        """
+    def stand_in(self, fragment: Fragment) -> str:
+        """A text that has the columns of a fragment in this process, and its rows if those are here."""
         ...
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
@@ -113,7 +114,7 @@ class Streams:
 
     stays: whether a table cannot be streamed: fragments that read it are read where they are attached.
     numbers: the database's shards that it reads. spread: the other nodes that help, if any do. failure: the first error
-    of a shard, or the cancellation, if there was one.
+    of a shard, or the cancellation, if there was one. forms: those that are known of the plan's fragments.
     """
 
     def __init__(
@@ -125,7 +126,9 @@ class Streams:
         spread: Elsewhere | None = None,
         *,
         moves: bool = False,
+        forms: Forms | None = None,
     ) -> None:
+        self._forms = {} if forms is None else forms
         self._stays = stays
         self._spread = spread
         self.failure: Exception | None = None
@@ -152,7 +155,7 @@ class Streams:
         """The merge SQL of a plan over its fragments, whose moves have been done. Raises errors.Error."""
         fragments = plan.fragments()
         kept = len(fragments) > 1 or plan.reads_more or _repeats(plan)
-        if self._spread is not None and self._spread.takes_rows:
+        if self._spread is not None and self._spread.are_apart:
             kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
         bound = {fragment.name: self._bound(fragment, kept) for fragment in fragments}
         return plan.merge_sql(lambda fragment: bound[fragment.name])
@@ -226,63 +229,36 @@ class Streams:
     def _relation(self, fragment: Fragment, connection: duck.Connection) -> tuple[str, bool]:
         """A sub-select that gives the fragment's rows on `connection`, and whether a stream registered there does."""
         place = fragment.place(fragment.shards[0])
-        if self._spread is not None and self._spread.takes_rows and not self._spread.is_elsewhere(place):
-            return f"({self._sql(fragment, fragment.shards[0], runs_here=True)})", False
+        are_apart = self._spread is not None and self._spread.are_apart
+        if self._spread is not None and are_apart and not self._spread.is_elsewhere(place):
+            return f"({self._spread.stand_in(fragment)})", False
         is_here = place == REFERENCE_SHARD and (self._spread is None or not self._spread.is_elsewhere(place))
         if is_here or fragment.collates() or any(self._stays(route.table) for route in fragment.routes):
             return f"({union_of(fragment)})", False
-        for move in fragment.moves() if self._spread is None or self._spread.takes_rows else ():
-            self._move(move)
-            if self._spread is not None:
-                self._send(move, fragment, self._spread)
-        first = self._sql(fragment, fragment.shards[0], runs_here=True)
-        with self._reader(fragment.place(fragment.shards[0])) as reader:
-            parameters = parameters_in(first, self._parameters)
-            described = duck.rows(reader, f"DESCRIBE {first}", parameters)
-            columns = [Column(str(row[0]), str(row[1])) for row in described]
-            states = dict(fragment.states)
-            if not can_be_carried(columns, states):
-                return (
-                    f"({' UNION ALL '.join(self._sql(fragment, shard) for shard in fragment.shards)})",
-                    False,
-                )
-            schema = duck.arrow_schema(reader, f"SELECT {leaving(columns)} FROM ({first})", parameters)
+        if self._spread is None:
+            for move in fragment.moves():
+                self._move(move)
+            first = self._sql(fragment, fragment.shards[0])
+        else:
+            self._spread.bring(fragment)
+            first = self._spread.stand_in(fragment)
+        if fragment.name not in self._forms:
+            with self._reader(None if are_apart else place) as reader:
+                self._forms[fragment.name] = form_of(fragment, reader, first, self._parameters)
+        columns, schema = self._forms[fragment.name].columns, self._forms[fragment.name].schema
+        if schema is None:
+            return f"({' UNION ALL '.join(self._sql(fragment, shard) for shard in fragment.shards)})", False
         name = _stream_name(fragment)
         rows = _Relation(schema, partial(self._scan, fragment, leaving(columns), schema))
         duck.guarded(partial(connection.register, name, rows))
-        return f"(SELECT {arrived(columns, states)} FROM {quote_identifier(name)})", True
+        return f"(SELECT {arrived(columns, dict(fragment.states))} FROM {quote_identifier(name)})", True
 
     def _move(self, move: Move) -> None:
         """Bring a move's rows to where they are read."""
         with self._reader(None) as connection:
-            relation, is_stream = self._relation(move.source, connection)
+            relation, _ = self._relation(move.source, connection)
             number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
-            if is_stream or self._spread is None:
-                self._keep(move.name, relation, connection, number)
-            else:
-                self._tables[move.name] = f"(SELECT *{number} FROM {relation})"
-
-    def _send(self, move: Move, fragment: Fragment, readers: Elsewhere) -> None:
-        """Bring the rows of a move, which are here, to those who read the fragment."""
-        import pyarrow as pa
-
-        connection = (
-            self._gateway
-        )  # What was not moved from elsewhere is read as of the moment that this one sees.
-        parameters = parameters_in(self._tables[move.name], self._parameters)
-        described = duck.rows(connection, f"DESCRIBE FROM {self._tables[move.name]}", parameters)
-        columns = [Column(str(row[0]), str(row[1])) for row in described if row[0] != _DESTINATION]
-        for shard in fragment.shards:
-            rows = f"SELECT {leaving(columns)} FROM {self._moved(move, shard)}"
-            # So that there is a table even if there are no rows.
-            none = pa.RecordBatch.from_pylist([], duck.arrow_schema(connection, rows, parameters))
-            batches = chain([none], duck.arrow_stream(connection, rows, parameters, BATCH_ROWS))
-            try:
-                readers.take(fragment.place(shard), move, batches, arrived(columns, {}))
-            except Error as error:
-                raise self.failure or error from None
-            if self.failure is not None:
-                raise self.failure
+            self._keep(move.name, relation, connection, number)
 
     def _keep(self, name: str, relation: str, connection: duck.Connection, more: str = "") -> str:
         """Write the rows of a relation into a table, whose name is returned. more: behind `SELECT *`."""
@@ -307,13 +283,10 @@ class Streams:
             return table
         return f"(SELECT * EXCLUDE ({_DESTINATION}) FROM {table} WHERE {_DESTINATION} = {shard})"
 
-    def _sql(self, fragment: Fragment, shard: int, *, runs_here: bool = False) -> str:
-        def moved(move: Move) -> str:
-            return self._moved(move, shard)
-
+    def _sql(self, fragment: Fragment, shard: int) -> str:
         if self._spread is not None:
-            return self._spread.text(fragment, shard, moved if runs_here else None)
-        return fragment.sql(lambda table: shard_table(table, shard), moved)
+            return self._spread.text(fragment, shard)
+        return fragment.sql(lambda table: shard_table(table, shard), lambda move: self._moved(move, shard))
 
     def _scan(self, fragment: Fragment, select: str, schema: pa.Schema) -> pa.RecordBatchReader:
         """Start reading a fragment on all its shards."""
@@ -456,17 +429,19 @@ def start(
     numbers: Collection[int],
     wants_arrow: WantsArrow | None = None,
     spread: Elsewhere | None = None,
+    forms: Forms | None = None,
 ) -> Result:
     """Start a plan over streams. Raises errors.Error, and so does reading the result.
 
-    stays: whether a table cannot be streamed. numbers: the database's shards that it reads. spread: as in `Streams`.
+    stays: whether a table cannot be streamed. numbers: the database's shards that it reads. spread, forms: as in
+    `Streams`.
     """
     connection = connections.gateway
     # Each text gets the parameters that it uses: DuckDB would not notice one too many.
     check_parameters(attached_sql(plan), parameters)
     duck.abandon(connection)
     moves = any(fragment.moves() for fragment in plan.fragments())
-    streams = Streams(connections, parameters, stays, numbers, spread, moves=moves)
+    streams = Streams(connections, parameters, stays, numbers, spread, moves=moves, forms=forms)
     try:
         sql = streams.bind(plan)
         used = parameters_in(sql, parameters)

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.coordination.groups import Group, GroupRecords, member_name, node_of_member
+from duckraft.engine.coordination.groups import Group, GroupRecords, member_name
 from duckraft.engine.errors import Error
 
 from ...address import Address
@@ -25,8 +25,6 @@ from ..options import NodeOptions
 from ..ports import free_ports, is_free
 from ..secret import SECRET_NAME
 from .child import Child
-
-__all__ = ["GroupNode", "node_of_member"]
 
 _PAUSE_S, _PAUSE_MAX_S = 0.5, 30.0
 _STEADY_S = 60.0

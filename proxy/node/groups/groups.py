@@ -12,19 +12,23 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
-from duckraft.engine.coordination.groups import Group, GroupRecords, KnownGroups, no_such_group
+from duckraft.engine.coordination.groups import (
+    Group,
+    GroupRecords,
+    KnownGroups,
+    no_such_group,
+    node_of_member,
+)
 from duckraft.engine.coordination.kept_mirror import KeptMirror
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.access_control import EMBEDDED
-from duckraft.engine.gateway.cluster import PrimarySession
-from duckraft.engine.gateway.groups import GroupState
+from duckraft.engine.gateway.groups import GroupSession, GroupState
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.storage import interruption
 
 from ..links.identity import Credentials, NodeIdentity
 from ..options import NodeOptions
 from ..repeating import Repeating
-from .group_node import node_of_member
 from .guest import Guest
 from .supervisor import Supervisor
 from .upkeep import Home, Upkeep
@@ -62,6 +66,7 @@ class NodeGroups:
         self._without_since_s: dict[str, float] = {}
         """Since when a group has had no primary, by its id."""
         self._lock = threading.Lock()
+        self._is_closed = False
         self._known = records.read(serializable=True)
         self._supervisor = Supervisor(me, options, records, self._known)
         self._looking = Repeating("groups' primaries", self._look, _LOOK_S)
@@ -73,6 +78,7 @@ class NodeGroups:
         self._upkeep.close()
         self._looking.close()
         self._following.close()
+        self._is_closed = True
         self._take(KnownGroups())
         self._supervisor.close()
 
@@ -89,7 +95,7 @@ class NodeGroups:
         guest = self._guest(self._find(group))
         guest.release([one.name for one in guest.standing() if node_of_member(one.name) in nodes])
 
-    def open_session(self, group: str, client: Client, timeout_s: float) -> PrimarySession:
+    def open_session(self, group: str, client: Client, timeout_s: float) -> GroupSession:
         """A session on the database of a group. Raises ProgrammingError (42704), OperationalError (57P03, 53100)."""
         known = self._find(group)
         guest, vouched = self._guest(known), self._vouched(client)
@@ -119,6 +125,20 @@ class NodeGroups:
             interruption.check()
             time.sleep(_STEP_S)
 
+    def replicas(self, group: str) -> Sequence[str]:
+        """The nodes at which a group can be read now, its primary first. Raises ProgrammingError (42704)."""
+        return [node_of_member(one.name) for one in self._guest(self._find(group)).present()]
+
+    def open_reader(self, group: str, node: str, client: Client) -> GroupSession:
+        """A session for reads at one of them. Raises ProgrammingError (42704), OperationalError (57P03)."""
+        guest, reader = self._guest(self._find(group)), replace(self._vouched(client), is_reader=True)
+        for member in guest.present():
+            if node_of_member(member.name) == node and (session := guest.open_at(member, reader, _ANSWER_S)):
+                return session
+        raise OperationalError(
+            f'the group "{group}" cannot be read at {node} now', sqlstate="57P03", retryable=True
+        )
+
     def _find(self, name: str) -> Group:
         """The group of this name. Raises ProgrammingError (42704)."""
         found = self._known.find(name) or self._records.read().find(name)
@@ -127,10 +147,14 @@ class NodeGroups:
         return found
 
     def _guest(self, group: Group) -> Guest:
-        """This node in the group's cluster."""
+        """This node in the group's cluster. Raises OperationalError (57P03) after `close`."""
         with self._lock:
+            if self._is_closed:  # Nobody would close a new one, and its threads would keep the process alive.
+                raise OperationalError("this node is stopping", sqlstate="57P03", retryable=True)
             if group.id not in self._guests:
-                self._guests[group.id] = Guest(self._me, self._credentials, group)
+                # What the caller has may be older than the addresses that `_take` has told the others.
+                latest = next((one for one in self._known.groups if one.id == group.id), group)
+                self._guests[group.id] = Guest(self._me, self._credentials, latest)
             return self._guests[group.id]
 
     def _all_guests(self) -> Sequence[Guest]:

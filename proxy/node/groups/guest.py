@@ -1,6 +1,6 @@
 """This node as a guest in the cluster of a group: it has sessions there, and is no member.
 
-Promises: a session is at the primary, or where that was a moment ago. What there is to know of
+Promises: a session for changes is at the primary, or where that was a moment ago. What there is to know of
 the group is asked for when somebody needs it; a guest whom nobody needs costs nothing but its pings.
 Leaves to others: which groups there are (`groups.py`), the sessions themselves (`sessions.py`).
 """
@@ -29,6 +29,8 @@ _SILENT_S = 0.7
 """Nodes are pinged three times a second."""
 _KNOWN_S = 0.2
 """For so long a primary is taken for granted."""
+_HEARD_S = 5.0
+"""And for so long who else is there, unless one falls silent."""
 
 
 class Guest:
@@ -49,6 +51,7 @@ class Guest:
         """The members, by their addresses."""
         self._primary: Standing | None = None
         self._known_until_s = 0.0
+        self._heard_until_s = 0.0
 
     def close(self) -> None:
         """End all sessions there. Closing twice is fine."""
@@ -64,15 +67,26 @@ class Guest:
             ):
                 self.standing()
             primary = self._primary
-        if primary is None:
-            return None
+        return None if primary is None else self.open_at(primary, client, timeout_s)
+
+    def open_at(self, member: Standing, client: Client, timeout_s: float) -> NodeSession | None:
+        """A session at a member; None if it cannot be reached."""
         try:
-            session = self._sessions.open_as_its_own(primary.number, client, timeout_s)
-            session.whose = f'the group "{self.group.name}"'
-            return session
+            session = self._sessions.open_as_its_own(member.number, client, timeout_s)
         except OperationalError:
-            self._known_until_s = 0.0
+            self._known_until_s = self._heard_until_s = 0.0
             return None
+        session.whose, session.place = f'the group "{self.group.name}"', member.address
+        return session
+
+    def present(self) -> Sequence[Standing]:
+        """The members that are there, as was told a while ago: the primary first."""
+        with self._asking:
+            if time.monotonic() > self._heard_until_s:
+                self.standing()
+                self._heard_until_s = time.monotonic() + _HEARD_S
+        found = (one for one in self._known.values() if one.is_present and not self._is_silent(one))
+        return sorted(found, key=lambda one: not one.is_primary)
 
     def execute(self, *statements: str) -> None:
         """Run statements at the primary, as who may do everything. Raises errors.Error."""

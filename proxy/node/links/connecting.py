@@ -20,7 +20,7 @@ from ...server import Address
 from .encryption import Encryption, tls_failed
 from .greeting import introduce, welcome
 from .handshake import Handshake, Hello, Purpose
-from .identity import Acquaintances, Credentials, NodeIdentity
+from .identity import JOINING, Acquaintances, Credentials, NodeIdentity
 
 _KEEPALIVE_IDLE_S = 10
 _UNACKNOWLEDGED_MS = 10_000
@@ -56,7 +56,8 @@ class Connector:
                     sqlstate="28000",
                     hint="One of the two has moved; look at the addresses of the nodes.",
                 )
-            self.acquaintances.admit(hello.identity)
+            if self.me.number != JOINING:  # Else it may meet nodes of several clusters.
+                self.acquaintances.admit(hello.identity)
 
         try:
             async with asyncio.timeout(timeout_s):

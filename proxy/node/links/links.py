@@ -24,7 +24,7 @@ import time
 from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeVar
 from weakref import WeakSet
@@ -118,6 +118,7 @@ class Links:
         cluster: str = "",
     ) -> None:
         self._cluster = cluster
+        self._credentials = credentials
         self._connector = Connector(me, credentials)
         self._silence_s = silence_s
         self._waiting_bytes_max = waiting_bytes_max
@@ -147,6 +148,11 @@ class Links:
             self._connector.acquaintances = Acquaintances(me)
 
         self._wait_for(adopt())
+
+    def outside(self) -> Links:
+        """Others of this node, which belong to no cluster: they can ask nodes of any what those who join may ask."""
+        me = replace(self.me, cluster="", number=JOINING, name=f"{self.me.name} of another cluster")
+        return Links(me, self._credentials)
 
     def listen(self, address: Address) -> Address:
         """Take connections of other nodes. Port 0: any that is free. Raises OperationalError."""

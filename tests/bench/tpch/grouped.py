@@ -22,27 +22,33 @@ from tests.cluster.processes import Cluster, Place, node
 
 from ..answers import difference, ordering
 from ..grouped import cluster_in_groups, idle_share, processes, worked_s
-from ..traffic import between, sent
+from ..traffic import between, over_loopback, sent
 from . import data
 from .run import plain_answer, sharded_answer
 
 BUSIEST_GOAL, ALL_GOAL = 0.7, 3.0
 _ASKED = "n1"
 _CLAUSE = re.compile(r"(SHARD BY HASH \(\w+\)|REFERENCE);")
-_HEADING = f"{'query':>5} {'DuckDB':>9} {'busiest':>9} {'all':>9} {'sent':>9}"
+_HEADING = f"{'query':>5} {'DuckDB':>9} {'busiest':>9} {'all':>9} {'sent':>9} {'of n1':>9}"
 
 
 @dataclass(frozen=True, slots=True)
 class _Cost:
-    """Of a query: processor seconds of one DuckDB, and of each node; bytes that went from node to node."""
+    """Of a query: processor seconds of one DuckDB, and of each node.
+
+    sent_bytes: all that went between processes, with headers and heartbeats. asked_bytes: what of it the asked node's
+    own process has sent or got.
+    """
 
     plain_s: float
     nodes_s: dict[str, float]
     sent_bytes: int
+    asked_bytes: int
 
     def __str__(self) -> str:
         seconds = (self.plain_s, max(self.nodes_s.values()), sum(self.nodes_s.values()))
-        return " ".join(f"{each:7.2f} s" for each in seconds) + f" {self.sent_bytes / 1e6:6.1f} MB"
+        sizes = (f"{each / 1e6:6.1f} MB" for each in (self.sent_bytes, self.asked_bytes))
+        return " ".join([*(f"{each:7.2f} s" for each in seconds), *sizes])
 
 
 def run(
@@ -57,7 +63,8 @@ def run(
 
     Returns whether all answers were right.
     """
-    files = data.generate(scale, folder).resolve()
+    files, replicas = data.generate(scale, folder).resolve(), layout[2]
+    runs += -runs % replicas  # The nodes of a group take turns.
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place,
         duckdb.connect(str(Path(place) / "one.duckdb"), config={"threads": threads}) as plain,
@@ -76,7 +83,7 @@ def run(
             click.echo(
                 f"TPC-H, scale {scale:g}, processor time and bytes from node to node, means of {runs} runs:\n"
             )
-            return _measure(cluster, plain, session, runs, queries)
+            return _measure(cluster, plain, session, runs, replicas, queries)
 
 
 def _measure(
@@ -84,6 +91,7 @@ def _measure(
     plain: duckdb.DuckDBPyConnection,
     session: RemoteSession,
     runs: int,
+    replicas: int,
     queries: Sequence[int],
 ) -> bool:
     costs, wrong, idle = [], 0, idle_share(cluster)
@@ -95,11 +103,15 @@ def _measure(
         fault = difference(expected, sharded_answer(session.execute, sql), ordering(sql, expected.names))
         wrong += fault is not None
         ask = partial(sharded_answer, session.execute, sql)
+        for _ in range(replicas - 1):  # The others of each group have planned it then, and have its pages.
+            ask()
         costs.append(_cost(cluster, idle, runs, partial(plain_answer, plain, sql), ask))
         click.echo(f"{number:>5} {costs[-1]}" + (f"  WRONG: {fault}" if fault else ""))
     plain_s = sum(cost.plain_s for cost in costs)
     nodes_s = {name: sum(cost.nodes_s[name] for cost in costs) for name in cluster.nodes}
-    total = _Cost(plain_s, nodes_s, sum(cost.sent_bytes for cost in costs))
+    total = _Cost(
+        plain_s, nodes_s, sum(cost.sent_bytes for cost in costs), sum(cost.asked_bytes for cost in costs)
+    )
     busiest, everybody = max(nodes_s.values()) / plain_s, sum(nodes_s.values()) / plain_s
     click.echo(f"{'all':>5} {total}\n")
     click.echo(f"the busiest node works {busiest:.2f} × as much as one DuckDB (goal: ≤ {BUSIEST_GOAL})")
@@ -120,8 +132,10 @@ def _cost(
     for _ in range(runs):
         ask_plain()
     plain_s = time.process_time() - began_s
-    node_of = {process: name for name in cluster.nodes for process in processes(cluster, name)}
-    worked, traffic, began_s = worked_s(cluster), sent(node_of), time.monotonic()
+    sides = {process: "others" for name in cluster.nodes for process in processes(cluster, name)}
+    sides[processes(cluster, _ASKED)[0]] = _ASKED
+    traffic, everything = sent(sides), over_loopback()
+    worked, began_s = worked_s(cluster), time.monotonic()
     for _ in range(runs):
         ask()
     took_s = time.monotonic() - began_s
@@ -129,7 +143,9 @@ def _cost(
         name: max(0.0, after - worked[name] - idle[name] * took_s) / runs
         for name, after in worked_s(cluster).items()
     }
-    return _Cost(plain_s / runs, nodes_s, between(traffic, sent(node_of)) // runs)
+    return _Cost(
+        plain_s / runs, nodes_s, (over_loopback() - everything) // runs, between(traffic, sent(sides)) // runs
+    )
 
 
 def _peak_mb(cluster: Cluster) -> float:

@@ -9,7 +9,10 @@ import pyarrow as pa
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.groups import GroupState
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.results.offered import fetched
+from duckraft.engine.results.opening import exactly
 from duckraft.engine.results.result import Result
+from duckraft.engine.running.grouped.offering import offer
 from duckraft.engine.storage.rows import HANDED_IN
 
 
@@ -18,6 +21,8 @@ class InProcess:
 
     def __init__(self, databases: dict[str, Database]) -> None:
         self.databases = databases
+        self.nodes = 1
+        """How many of each group can be read. All show the one database."""
         self.opened: list[_Session] = []
 
     def names(self) -> list[str]:
@@ -32,11 +37,21 @@ class InProcess:
         self.opened.append(_Session(self.databases[group], client))
         return self.opened[-1]
 
+    def replicas(self, group: str) -> list[str]:
+        return [f"{group}{number}" for number in range(1, self.nodes + 1)]
+
+    def open_reader(self, group: str, node: str, client: Client) -> Any:
+        self.opened.append(session := _Session(self.databases[group], client))
+        session.node = node
+        return session
+
 
 class _Session:
     """A session that takes rows ahead of a statement, as those between nodes do."""
 
     takes_rows = True
+    node = ""
+    """At which it was opened for reads."""
 
     def __init__(self, database: Database, client: Client) -> None:
         self._session = database.session(client)
@@ -47,6 +62,13 @@ class _Session:
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
         self._rows = [] if rows is None else [*self._rows, rows]
+
+    def offer(self, sql: str, parameters: Any, *, is_dealt: bool) -> Any:
+        result = self._session.execute(sql, parameters, arrow=exactly)
+        return offer(result, self._session.context.gateway.scratch.path, is_dealt=is_dealt)
+
+    def take(self, sql: str, offers: Any, part: int) -> None:
+        self._session.execute(sql, None, fetched(one.pieces(part) for one in offers)).close()
 
     def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
         if HANDED_IN not in sql:

@@ -146,14 +146,14 @@ def test_nothing_is_left_of_a_query_that_is_cancelled_while_rows_move(
 ) -> None:
     joined.check(MOVING[0])
     kind = type(joined.doors.opened[0])
-    hand_in = kind.hand_in
+    take = kind.take
 
-    def cancelling(self: Any, rows: Any) -> None:
+    def cancelling(self: Any, *arguments: Any) -> None:
         joined.session.cancel()
-        hand_in(self, rows)
+        take(self, *arguments)
 
     with monkeypatch.context() as patched:
-        patched.setattr(kind, "hand_in", cancelling)
+        patched.setattr(kind, "take", cancelling)
         with pytest.raises(QueryCanceledError):
             joined.session.execute(MOVING[0])
     assert joined.temporaries() == []

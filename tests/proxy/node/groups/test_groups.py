@@ -133,3 +133,22 @@ def test_a_group_without_a_primary_is_named_and_not_waited_for_again(
         assert groups.states() == [GroupState("g1", ("n1",), None, ())]
     finally:
         groups.close()
+
+
+def test_a_node_that_has_stopped_is_nobody_s_guest(home: Home) -> None:
+    groups = home.groups()
+    groups.close()
+    home.records.create("g1", ["n2"])
+    with pytest.raises(OperationalError, match="stopping"):
+        groups.open_session("g1", ADA, 0.1)
+
+
+def test_a_guest_has_the_addresses_that_were_noted_while_it_was_asked_for(home: Home) -> None:
+    groups = home.groups()
+    try:
+        old = home.records.create("g1", ["n2"])
+        home.records.note_address(old, "n2", "127.0.0.1:1")
+        assert comes_true(lambda: any(one.addresses for one in groups._known.groups))
+        assert groups._guest(old).group.addresses == {"n2": "127.0.0.1:1"}
+    finally:
+        groups.close()
