@@ -282,6 +282,7 @@ class Replica:
             return
         self.is_primary = False
         self._end_changes()
+        self.gateway.transactions.holds.forget()
         self.gateway.transactions.prepared.forget()
         self._on_role(False)
 

@@ -77,6 +77,12 @@ class CommitHolds:
         with self._changed:
             return self._let_go(held)
 
+    def forget(self) -> None:
+        """Commits are made elsewhere from now on, where nobody holds them: no hold is whole, whatever comes later."""
+        with self._changed:
+            self._held.clear()
+            self._changed.notify_all()
+
     def _let_go(self, held: Hold) -> bool:
         was_held = self._held.pop(held, None) is not None
         if not self._held:

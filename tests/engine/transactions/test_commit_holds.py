@@ -37,6 +37,14 @@ def test_a_commit_waits_until_it_is_let_go() -> None:
         late.result(WAIT_S)
 
 
+def test_no_hold_is_whole_once_another_node_has_been_the_primary() -> None:
+    holds = CommitHolds()
+    held = holds.hold(WAIT_S)
+    holds.forget()
+    holds.renew(held, WAIT_S)
+    assert not holds.let_go(held)
+
+
 def test_a_hold_waits_for_commits_that_have_begun() -> None:
     holds, begun, may_end = CommitHolds(), threading.Event(), threading.Event()
 
