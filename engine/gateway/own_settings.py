@@ -96,6 +96,16 @@ def _read_only(value: str) -> str:
     )
 
 
+def _catalog_version(value: str) -> str:
+    if value.lower() != "any" and not (value.isascii() and value.isdigit()):
+        raise ProgrammingError(
+            f'invalid value for "duckraft_catalog_version": "{value}"',
+            sqlstate="22023",
+            hint="It is a number, or any.",
+        )
+    return value.lower()
+
+
 def _threshold(value: str) -> str:
     return "off" if value.lower() == "off" else shown(milliseconds(value, "slow_query_threshold"))
 
@@ -144,6 +154,13 @@ _ALL = (
         ", ".join(Consistency),
         "What a read on a node of a cluster must include",
         _one_of("consistency", Consistency),
+    ),
+    OwnSetting(
+        "duckraft_catalog_version",
+        "any",
+        "any, a number",
+        "At another version of the catalog, statements about rows are refused; nodes set it in groups",
+        _catalog_version,
     ),
     _duration("max_staleness", "5s", "The oldest change that a read with bounded consistency may lack"),
     _duration("failover_timeout", "10s", "How long a statement waits for a new primary"),

@@ -92,6 +92,8 @@ class Context:
         self.noted_in: Transaction | None = None
         """The transaction that was open when these were noted."""
         self.binding = "auto"
+        self.catalog_version: int | None = None
+        """On which its client relies; None for any."""
         self.allowed_joins: frozenset[JoinStrategy] | None = None
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED

@@ -20,7 +20,7 @@ from ..storage import duck
 from ..storage.rows import HANDED_IN
 from ..system_tables.protection import check_target
 from ..types import Parameters
-from . import administering, explaining, local, locks, settings, truncating
+from . import administering, explaining, fencing, local, locks, settings, truncating
 from .changing import changes, listed_rows, small_writes, temporary
 from .context import Context
 from .defining import definitions
@@ -112,6 +112,8 @@ _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement. Raises errors.Error."""
     own = context.connections.transactions
+    if context.catalog_version is not None:
+        fencing.check(context, statement)
     try:
         temporary.keep_up(context)
         _settle_moment(context, statement)

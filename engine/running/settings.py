@@ -138,6 +138,10 @@ def _set_binding(context: Context, value: str) -> None:
     context.binding = value
 
 
+def _set_catalog_version(context: Context, value: str) -> None:
+    context.catalog_version = int(value) if value.isdigit() else None
+
+
 def _seconds(name: str, value: str) -> float | None:
     return milliseconds(value, name) / 1000 or None
 
@@ -198,6 +202,7 @@ def _set_slow_query_values(context: Context, value: str) -> None:
 
 _EFFECTS: dict[str, Callable[[Context, str], None]] = {
     "duckraft_binding": _set_binding,
+    "duckraft_catalog_version": _set_catalog_version,
     "statement_timeout": _set_statement_timeout,
     "lock_timeout": _set_lock_timeout,
     "transaction_timeout": _set_transaction_timeout,

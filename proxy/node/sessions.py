@@ -29,7 +29,9 @@ from duckraft.engine.gateway.groups import Offer
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
 from duckraft.engine.results.result import Result
+from duckraft.engine.running import fencing
 from duckraft.engine.running.holding import refusal
+from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.returning import texts
 from duckraft.engine.storage.rows import HANDED_IN, arrow_rows
 from duckraft.engine.types import Column, Parameters
@@ -269,6 +271,7 @@ class NodeConnection(LinesConnection):
             arrow = exactly
         if kept is None or HANDED_IN not in sql:
             return self.session.execute(sql, request.parameters, arrow=arrow)
+        fencing.check(self.session.context, Statement(sql))  # The rows stay, for when it is sent again.
         try:
             if isinstance(kept, Error):
                 raise kept

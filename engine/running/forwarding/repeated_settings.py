@@ -14,7 +14,7 @@ Setting = tuple[str, Parameters]
 """A statement that this node has run for a setting; only compared with others, and read by `statement`."""
 
 _OF_VARIABLES = "VARIABLE "
-_OF_THIS_NODE = frozenset({"consistency", "max_staleness", "failover_timeout"})
+_OF_THIS_NODE = frozenset({"consistency", "max_staleness", "failover_timeout", "duckraft_catalog_version"})
 """They say how this session uses the cluster."""
 
 

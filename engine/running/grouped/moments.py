@@ -25,6 +25,7 @@ from ..context import Context
 from . import replicas
 from .asking import ask, carry_out
 from .home import may_lag, transact_at_home
+from .outdated import is_outdated
 from .sessions import GroupSessions, groups_of, is_loss, sessions_of
 
 _TIMEOUT_S = 10.0
@@ -133,7 +134,7 @@ class _Cutting:
             try:
                 carry_out(cut(sorted(found)), self._ask)
             except Error as error:
-                if self._is_lost or not error.retryable or time.monotonic() > ends_s:
+                if self._is_lost or is_outdated(error) or not error.retryable or time.monotonic() > ends_s:
                     raise
                 interruption.check()
             else:

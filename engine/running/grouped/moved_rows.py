@@ -127,7 +127,7 @@ class MovedRows:
             for batch in self._batches(sql):
                 for part in parts(without_views(batch)):
                     session.hand_in(part)
-            session.execute(making).close()
+            self._sessions.reader(group).execute(group, making).close()
 
     def _batches(self, sql: str) -> Iterator[pa.RecordBatch]:
         """One at least: there is a table even if there are no rows."""

@@ -15,6 +15,7 @@ from ...sql.classify import StatementKind
 from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
+from ...storage.rows import HANDED_IN
 from ...types import Parameters
 from ..context import Context
 from ..files.reading_files import reading_files
@@ -26,6 +27,7 @@ from .home import is_primary
 from .known_inserts import KnownInserts
 from .naming import EXPLAINS, find, named, target_of
 from .numbering import check_may_draw
+from .outdated import is_outdated
 from .own_types import written_out
 from .sessions import GroupSessions, sessions_of
 from .views import with_views
@@ -80,6 +82,7 @@ def run(
         return ending.transact(context, statement) if is_ours else None
     if not context.gateway.catalog.grouped:
         return None
+    written = statement.written
     known = context.gateway.shared(KnownInserts).find(context, statement.text, parameters)
     if known is None:
         statement = with_views(context, statement)
@@ -93,6 +96,7 @@ def run(
         return _define(context, statement, found, run_here)
     found = altering.settled(context, found)
     sessions = sessions_of(context)
+    sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
         for group in sorted(set(found[0].groups)):
             sessions.execute(group, statement.text, parameters).close()
@@ -118,7 +122,11 @@ def run(
     except BaseException as error:
         if not context.connections.transactions.can_go_back(error):
             sessions.roll_back()  # What is left of the transaction can only be rolled back here, too.
-        raise
+        is_alone = context.connections.transactions.current is None and HANDED_IN not in statement.text
+        if not (is_alone and is_outdated(error)):
+            raise
+        sessions.planned.forget()
+        return context.run(written, parameters)
     raise NotSupportedError(
         f"{statement.kind.value.upper()} does not take a table over groups yet",
         hint="Queries, changes of rows and of definitions do.",

@@ -18,11 +18,13 @@ from ...results.result import Result
 from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier
+from .. import fencing
 from ..forwarding.at_primary import labelled
 from ..forwarding.repeated_settings import Setting, settings, statement
 from ..holding import is_refusal
 from ..reading.forms import KnownForms
 from .home import open_beside
+from .outdated import ConfirmedVersions, PlannedTables, confirm
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -43,6 +45,7 @@ class GroupSessions:
     changed: the groups in which the open transaction has changed something. still: those in which it holds a
     snapshot for a query. read_by: by group, the sessions that read it in the place of these until `roll_back`.
     used_last: by group, the node at which the session has; None for the primary. own_settings: beside the session's.
+    planned: the tables of the statement that runs.
     """
 
     def __init__(
@@ -54,6 +57,7 @@ class GroupSessions:
         self._at: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
+        self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
         self.forms = KnownForms()
         self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, PrimarySession] = {}
@@ -96,8 +100,19 @@ class GroupSessions:
             if told.get(name) != setting:
                 session.execute(statement(self._context, name, setting)).close()
                 told[name] = setting
+        if self._node is None and (self.planned.tables or fencing.SETTING in told):
+            self._tell_version(group, session)
         self._context.connections.on_interrupt.add(self.stop)
         return session
+
+    def _tell_version(self, group: str, session: PrimarySession) -> None:
+        """Have a group refuse what this node may have planned by old definitions. Raises errors.Error."""
+        version = self._context.gateway.shared(ConfirmedVersions).get(group, 0)
+        setting, told = (f"SET {fencing.SETTING} = {version}", None), self._told[group]
+        if told.get(fencing.SETTING) != setting:
+            self.planned.check()  # The node may have caught up since the statement was planned.
+            session.execute(setting[0]).close()
+            told[fencing.SETTING] = setting
 
     def exchanging(self, group: str) -> GroupSession:
         """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
@@ -156,6 +171,10 @@ class GroupSessions:
             try:
                 return session.execute(sql, parameters, arrow=arrow)
             except OperationalError as error:
+                if (version := fencing.version_told(error)) is not None:
+                    confirm(self._context, group, version)
+                    if time.monotonic() < ends_s:
+                        continue
                 was_lost = is_harmless and session.closed and not error.outcome_known
                 if not (is_refusal(error) or was_lost) or HANDED_IN in sql or time.monotonic() > ends_s:
                     raise

@@ -193,6 +193,7 @@ def test_without_external_access_tables_are_still_made(tmp_path: Path) -> None:
 def test_settings_of_our_own_are_read_like_others(database: Database, session: Session, name: str) -> None:
     value = {
         "duckraft_binding": "streamed",
+        "duckraft_catalog_version": "any",
         "default_transaction_isolation": "repeatable read",
         "default_transaction_read_only": "on",
         "default_table_strategy": "reference",

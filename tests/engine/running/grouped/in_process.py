@@ -12,7 +12,9 @@ from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.offered import fetched
 from duckraft.engine.results.opening import exactly
 from duckraft.engine.results.result import Result
+from duckraft.engine.running import fencing
 from duckraft.engine.running.grouped.offering import offer
+from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN
 
 
@@ -73,6 +75,7 @@ class _Session:
     def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
         if HANDED_IN not in sql:
             return self._session.execute(sql, parameters, arrow=arrow)
+        fencing.check(self._session.context, Statement(sql))
         rows, self._rows = self._rows, []
         reader = pa.RecordBatchReader.from_batches(rows[0].schema, rows)
         return self._session.execute(sql, parameters, reader, arrow=arrow)

@@ -1,0 +1,46 @@
+"""Refuses the statements of a session that relies on definitions which have changed (`SET duckraft_catalog_version`).
+
+Promises: what is refused has done nothing, and an open transaction goes on. Definitions, settings and the ends of
+transactions are never refused.
+Leaves to others: who relies on it, and why (`grouped/outdated.py`).
+"""
+
+from __future__ import annotations
+
+from ..errors import Error, SerializationError
+from ..sql.classify import StatementKind
+from ..sql.statement import Statement
+from .context import Context
+
+SETTING = "duckraft_catalog_version"
+
+_CHANGED = "definitions have changed"
+_VERSION = "The version of the catalog is "
+_ABOUT_ROWS = frozenset(
+    {
+        StatementKind.QUERY,
+        StatementKind.ROW_LOCKS,
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.TRUNCATE,
+    }
+)
+
+
+def check(context: Context, statement: Statement) -> None:
+    """Raise SerializationError if a statement is about rows, or begins what will be, and the catalog is another."""
+    version = context.gateway.catalog.version
+    if context.catalog_version in (None, version):
+        return
+    begins = context.connections.transactions.explicit is None and statement.text.startswith(
+        ("BEGIN", "HOLD")
+    )
+    if begins or statement.kind in _ABOUT_ROWS:
+        raise SerializationError(_CHANGED, detail=f"{_VERSION}{version}", hint="Send the statement again.")
+
+
+def version_told(error: Error) -> int | None:
+    """The version that the catalog has, if `check` has raised the error."""
+    return int((error.detail or "").removeprefix(_VERSION)) if error.message == _CHANGED else None
