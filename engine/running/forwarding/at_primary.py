@@ -256,10 +256,10 @@ class AtPrimary:
             return error
         if is_lost and unknown == "08007":
             self.close()
-            return _unknown_outcome(error, unknown)
+            return unknown_outcome(error, unknown)
         self._lose()
         if is_lost and not is_harmless:
-            return _unknown_outcome(error, unknown)
+            return unknown_outcome(error, unknown)
         interruption.check()
         return refusal("the primary was lost before the statement had run", detail=error.message)
 
@@ -342,7 +342,8 @@ def _locks_lost() -> OperationalError:
     )
 
 
-def _unknown_outcome(error: Error, sqlstate: str) -> OperationalError:
+def unknown_outcome(error: Error, sqlstate: str) -> OperationalError:
+    """What a client hears whose statement (40003) or COMMIT (08007) was lost on its way to a primary, or back."""
     what = "the end of the transaction" if sqlstate == "08007" else "the statement"
     return OperationalError(
         f"the connection to the primary was lost while {what} ran: it may have been carried out, or not",

@@ -19,7 +19,7 @@ from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier
 from .. import fencing
-from ..forwarding.at_primary import labelled
+from ..forwarding.at_primary import labelled, unknown_outcome
 from ..forwarding.repeated_settings import Setting, settings, statement
 from ..holding import is_refusal
 from ..reading.forms import KnownForms
@@ -78,11 +78,31 @@ class GroupSessions:
 
     def open(self, group: str) -> PrimarySession:
         """The session on a group's database, with the settings of this one. Raises errors.Error."""
+        ends_s = time.monotonic() + _TIMEOUT_S
+        while True:
+            session = self._connected(group)
+            try:
+                if group != HOME:  # It reads no tables, and needs no settings.
+                    self._tell(group, session)
+            except OperationalError as error:
+                if not (is_refusal(error) or session.closed) or self._node or time.monotonic() > ends_s:
+                    raise
+                self._give_way(session)
+            else:
+                return session
+
+    def _give_way(self, session: PrimarySession) -> None:
+        """Its node is the primary no more. If it was in a transaction, `open` tells that this is lost."""
+        session.close()
+        interruption.check()
+        time.sleep(_PAUSE_S)
+
+    def _connected(self, group: str) -> PrimarySession:
         session = self._sessions.get(group)
         if session is not None and session.closed:
             session = None
             self._forget(group)
-        if group == HOME:  # It reads no tables, and needs no settings.
+        if group == HOME:
             session = self._sessions[group] = session or open_beside(self._context, _TIMEOUT_S)
             return session
         if session is None:
@@ -93,6 +113,9 @@ class GroupSessions:
                 else self._groups.open_reader(group, self._node, client)
             )
             self._told[group] = {}
+        return session
+
+    def _tell(self, group: str, session: PrimarySession) -> None:
         if self._node is None:
             self.used_last[group] = None
         told = self._told[group]
@@ -103,7 +126,6 @@ class GroupSessions:
         if self._node is None and (self.planned.tables or fencing.SETTING in told):
             self._tell_version(group, session)
         self._context.connections.on_interrupt.add(self.stop)
-        return session
 
     def _tell_version(self, group: str, session: PrimarySession) -> None:
         """Have a group refuse what this node may have planned by old definitions. Raises errors.Error."""
@@ -135,7 +157,7 @@ class GroupSessions:
     def begin(self, group: str, modes: str) -> None:
         """Begin a transaction there, unless one is open. modes: as behind BEGIN. Raises errors.Error."""
         if group not in self._begun:
-            self.execute(group, f"BEGIN {modes}").close()
+            self.execute(group, f"BEGIN {modes}", is_harmless=True).close()
             self._begun.add(group)
 
     def lend(self) -> GroupSessions:
@@ -175,12 +197,14 @@ class GroupSessions:
                     confirm(self._context, group, version)
                     if time.monotonic() < ends_s:
                         continue
-                was_lost = is_harmless and session.closed and not error.outcome_known
+                was_lost = session.closed and not error.outcome_known
+                if was_lost and group in self._begun:
+                    raise _lost(group) from None
+                if was_lost and not is_harmless:
+                    raise unknown_outcome(error, "40003") from None
                 if not (is_refusal(error) or was_lost) or HANDED_IN in sql or time.monotonic() > ends_s:
                     raise
-            session.close()  # If it was in a transaction, `open` tells that this is lost.
-            interruption.check()
-            time.sleep(_PAUSE_S)
+            self._give_way(session)
 
     def end(self, group: str, sql: str) -> None:
         """End the transaction there by this statement. Raises errors.Error; it is over in any case."""
@@ -196,6 +220,8 @@ class GroupSessions:
                 session.close()
             if is_refusal(error):
                 raise _lost(group) from None
+            if isinstance(error, Error) and error.sqlstate == "08006":
+                raise unknown_outcome(error, "08007") from None
             raise
         self._drop(group, self._left.pop(group, ()))
         if (
@@ -240,7 +266,9 @@ class GroupSessions:
         It takes the place of an open one. Gives the names of what is prepared there. Raises errors.Error.
         """
         self.roll_back([group])
-        held = self.execute(group, f"HOLD COMMITS FOR {duration_ms} MILLISECONDS").fetchall()
+        held = self.execute(
+            group, f"HOLD COMMITS FOR {duration_ms} MILLISECONDS", is_harmless=True
+        ).fetchall()
         self._begun.add(group)
         return [str(row[0]) for row in held]
 
