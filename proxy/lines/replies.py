@@ -112,7 +112,9 @@ def error(identifier: Id, failure: Error, transaction: str | None = None) -> byt
         "violated": None if failure.violated is None else _given(failure.violated),
     }
     told = {name: value for name, value in told.items() if value is not None}
-    told |= {"class": type(failure).__name__, "retryable": failure.retryable}
+    # Clients know those of `errors` alone, and would take another for the most general one.
+    known = next(kind for kind in type(failure).__mro__ if kind.__module__ == Error.__module__)
+    told |= {"class": known.__name__, "retryable": failure.retryable}
     told["outcome_known"] = failure.outcome_known
     if transaction is not None:
         told["transaction"] = transaction

@@ -74,7 +74,8 @@ class Office:
             while driver.status().leads:
                 driver.transfer_leadership(target)
                 has_left = until(lambda: not driver.status().leads, _TRY_S)
-                if not has_left and (self._closing.is_set() or time.monotonic() > ends_at):
+                is_in_vain = self._closing.is_set() or not self._detector.answers(target)
+                if not has_left and (is_in_vain or time.monotonic() > ends_at):
                     raise OperationalError("the other node did not take over in time", sqlstate="55000")
         finally:
             if server is not None and pauses:

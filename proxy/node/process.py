@@ -101,6 +101,8 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             running.callback(Settling(member.data.database).close)
         if options.member.cluster is not None:
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
+            # Its first client may come in a failover, and would wait for this as long as for the election.
+            _ = member.data.replica.gateway.permissions.native
 
         def begin(server: Server) -> None:
             ending.begin(server)
