@@ -19,7 +19,7 @@ from ..catalog.model import Table
 from ..types import Column, quote_identifier
 from .analysis import TableRef
 from .colocation import keys_meet
-from .conditions import Link
+from .conditions import Link, correlations
 from .filters import own_filters, selectivity
 from .gather import mentioned_names, needed_columns
 from .parsing import DIALECT
@@ -112,6 +112,7 @@ class Leavings:
         self.conditions = query.conditions
         self.routes = query.routes
         self.moving = moving
+        self._links = [*filter(same_values, [*self.conditions.links, *correlations(self.analysis)])]
         self._mentioned = mentioned_names(self.analysis)
         self._filters = {ref: own_filters(self.analysis, ref) for ref in self.analysis.refs}
 
@@ -175,10 +176,9 @@ class Leavings:
         """The links whose sources' keys tell which rows of `ref` matter, directly or by way of other references."""
         if ref.table.is_reference or self.moving.is_here(ref.table):
             return []
-        links = [link for link in self.conditions.links if same_values(link)]
-        found = [link for link in links if link.target is ref]
+        found = [link for link in self._links if link.target is ref]
         for known in found:  # It grows.
-            for link in links:
+            for link in self._links:
                 goes_on = link.target is known.source and _is_same(link.target_column, known.source_column)
                 is_new = link.source is not ref and not any(
                     one.source is link.source and _is_same(one.target_column, known.target_column)

@@ -44,11 +44,13 @@ class ReadTurns:
 
 def in_turn(context: Context, sessions: GroupSessions, groups: Collection[str]) -> dict[str, str]:
     """The nodes that are next at a large query, by group; none where that is the primary."""
-    chosen = {}
+    chosen, cluster = {}, context.gateway.cluster
     for group in groups:
         nodes = sessions.replicas(group)
-        if nodes and (place := context.gateway.shared(ReadTurns).next(group, len(nodes))):
-            chosen[group] = nodes[place]
+        # This node has the answer to merge besides: it gets every other turn of its own.
+        turns = [*nodes, *(node for node in nodes if cluster is None or node != cluster.node)]
+        if turns and (node := turns[context.gateway.shared(ReadTurns).next(group, len(turns))]) != nodes[0]:
+            chosen[group] = node
     return chosen
 
 

@@ -103,6 +103,8 @@ MOVING = [
     "SELECT sum(a.k), sum(b.k), max(d) FROM a, b, c WHERE a.x = b.x AND b.x = c.x AND e < 9",
 ]
 GATHERED = [
+    "SELECT name FROM t JOIN few USING (n) WHERE id < 9 AND NOT EXISTS (FROM a WHERE x = id AND k > 2903)",
+    "SELECT id FROM t WHERE n = 3 AND (SELECT count(DISTINCT s) FROM a WHERE x = id AND k < 50) = 1",
     "SELECT count(*) FROM a WHERE x IN (SELECT x FROM b WHERE e < 2)",
     "SELECT a.s, b.e FROM a JOIN b USING (x) ORDER BY a.k, b.k LIMIT 20",
 ]

@@ -1,0 +1,15 @@
+"""What replies tell."""
+
+from __future__ import annotations
+
+import json
+
+from duckraft.engine.errors import OperationalError
+from duckraft.engine.replication.journal import not_primary
+from duckraft.proxy.client.login import error_of
+from duckraft.proxy.lines import replies
+
+
+def test_an_error_of_a_class_that_clients_do_not_know_arrives_as_the_nearest_that_they_do() -> None:
+    arrived = error_of(json.loads(replies.error(1, not_primary("it hands over")))["error"])
+    assert (type(arrived), arrived.sqlstate) == (OperationalError, "57P03")
