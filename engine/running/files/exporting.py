@@ -3,8 +3,7 @@
 A directory is what DuckDB's EXPORT writes, and any DuckDB can import it: `schema.sql`, `load.sql`, one file a table.
 How a table is sharded stands in `schema.sql` as a comment behind its columns, which only our IMPORT reads. So does what
 the format of the files loses: `exact.duckdb` has the tables with types that it has no way for.
-Promises: an export has all rows as of one moment; those of all tables over groups of nodes as of a second one, just
-behind it. One that fails leaves the directory as it was.
+Promises: an export has all rows as of one moment. One that fails leaves the directory as it was.
 Leaves to others: IMPORT (`importing.py`), COPY FROM DATABASE (`copying_databases.py`).
 """
 

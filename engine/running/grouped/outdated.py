@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...errors import Error, SerializationError
+from ...errors import SerializationError
 from ...gateway.consistency import Consistency
 from ..holding import TURN_S, held
 
@@ -69,7 +69,7 @@ class PlannedTables:
 
 def is_outdated(error: BaseException) -> bool:
     """Whether `PlannedTables.check` has raised it."""
-    return isinstance(error, Error) and error.message == _OUTDATED
+    return isinstance(error, SerializationError) and error.message == _OUTDATED
 
 
 def confirm(context: Context, group: str, version: int) -> None:

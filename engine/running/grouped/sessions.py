@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from ...results.opening import WantsArrow
     from ..context import Context
 
+_UNKNOWN: Setting = ("", None)
 _PAUSE_S = 0.02
 _TIMEOUT_S = 10.0
 """How long a statement waits for a group that cannot be reached, as in a failover."""
@@ -62,6 +63,8 @@ class GroupSessions:
         self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, PrimarySession] = {}
         self._told: dict[str, dict[str, Setting]] = {}
+        self._told_within: set[str] = set()
+        """The groups that have got their version in the open transaction, whose end may take it back."""
         self._begun: set[str] = set()
         self.changed: set[str] = set()
         self.still: set[str] = set()
@@ -100,8 +103,11 @@ class GroupSessions:
     def _connected(self, group: str) -> PrimarySession:
         session = self._sessions.get(group)
         if session is not None and session.closed:
+            if group in self._begun:
+                raise _lost(
+                    group
+                )  # Each time, until it is ended: somebody may have passed over the first error.
             session = None
-            self._forget(group)
         if group == HOME:
             session = self._sessions[group] = session or open_beside(self._context, _TIMEOUT_S)
             return session
@@ -135,6 +141,8 @@ class GroupSessions:
             self.planned.check()  # The node may have caught up since the statement was planned.
             session.execute(setting[0]).close()
             told[fencing.SETTING] = setting
+            if group in self._begun:
+                self._told_within.add(group)
 
     def exchanging(self, group: str) -> GroupSession:
         """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
@@ -195,6 +203,7 @@ class GroupSessions:
             except OperationalError as error:
                 if (version := fencing.version_told(error)) is not None:
                     confirm(self._context, group, version)
+                    self._told[group][fencing.SETTING] = _UNKNOWN
                     if time.monotonic() < ends_s:
                         continue
                 was_lost = session.closed and not error.outcome_known
@@ -211,7 +220,13 @@ class GroupSessions:
         self._begun.discard(group)
         self.changed.discard(group)
         self.still.discard(group)
+        if group in self._told_within:
+            self._told_within.discard(group)
+            self._told[group][fencing.SETTING] = _UNKNOWN
         session = self._sessions[group]
+        if session.closed:
+            self._left.pop(group, None)
+            raise _lost(group)
         try:
             result = session.execute(sql)
             result.close()
@@ -299,16 +314,6 @@ class GroupSessions:
         self._begun.clear()
         self.changed.clear()
         self.still.clear()
-
-    def _forget(self, group: str) -> None:
-        """The session there is lost. Raises SerializationError if a transaction is with it."""
-        del self._sessions[group]
-        self._left.pop(group, None)
-        self.changed.discard(group)
-        self.still.discard(group)
-        if group in self._begun:
-            self._begun.discard(group)
-            raise _lost(group)
 
 
 def is_loss(error: Error) -> bool:

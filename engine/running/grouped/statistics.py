@@ -38,10 +38,13 @@ class KnownSizes:
                 return sizes
             # Whoever else asks meanwhile makes do with what is known.
             self._told[group] = (time.monotonic(), version, sizes)
+        lent = sessions.lend()  # It is no part of the user's transaction.
         try:
-            rows = sessions.execute(group, _ASKED).fetchall()
+            rows = lent.execute(group, _ASKED).fetchall()
         except Error:
             return sizes  # Whoever reads there will hear of it.
+        finally:
+            sessions.give_back(lent)
         sizes = {
             (str(schema).lower(), str(name).lower()): (int(count or 0), int(size or 0))
             for schema, name, count, size in rows

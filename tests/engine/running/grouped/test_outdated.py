@@ -64,6 +64,16 @@ def test_a_transaction_is_told_to_begin_again(behind) -> None:
     assert node.primary.session().execute("FROM u").fetchall() == []
 
 
+def test_a_rollback_does_not_take_the_guard_away(behind) -> None:
+    node, _ = behind
+    session = node.database.session()
+    for sql in ("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "FROM u", "ROLLBACK"):
+        session.execute(sql).fetchall()
+    replace(node)
+    session.execute("INSERT INTO u VALUES (1)")
+    assert node.primary.session().execute("FROM u WHERE id = 1").fetchall() == [(1,)]
+
+
 def test_nobody_is_asked_but_once_after_other_definitions(behind) -> None:
     node, session = behind
     node.primary.session().execute("CREATE TABLE other (id INTEGER) ON GROUPS (east)")

@@ -116,6 +116,20 @@ def test_a_transaction_that_has_changed_something_is_told_of_the_loss(session, w
     assert session.transaction_state == "failed"
 
 
+def test_a_loss_that_nobody_was_told_of_ends_the_commit(session, watched) -> None:
+    session.execute("BEGIN")
+    session.execute("UPDATE t SET v = v + 1")
+    lost = iter([True])
+    watched.fails = lambda _node, sql: sql.startswith("DROP TABLE") and next(lost, False)
+    session.execute(JOIN).fetchall()  # Its rows are there; what it has moved is taken away quietly.
+    for group in ("east", "west", "north"):
+        session.context.group_sessions.drop(group, "temp.nothing")
+    with pytest.raises(OperationalError) as caught:
+        session.execute("COMMIT")
+    assert caught.value.sqlstate == "40001"
+    assert session.execute(SUM).fetchall() == [(4500,)]
+
+
 def test_one_group_is_read_at_its_primary_unless_the_session_needs_less(session, watched) -> None:
     assert session.execute(ONE).fetchall() == [(7,)]
     assert watched.nodes(ONE) == [""]
