@@ -74,7 +74,7 @@ class Context:
         self.reads = reads
         self.limits = TransactionLimits(self.connections.transactions, self._give_up)
         self.parsed = ParsedTexts(gateway)
-        self.collations = Collations(partial(self.connections.reader, None))
+        self.collations = Collations(partial(self.connections.reader, None), lambda: gateway.catalog.grouped)
         self.binder = GatewayBinder(
             lambda: self.connections.gateway,
             self.connections.trying,

@@ -88,6 +88,8 @@ def plan_over(
     statistics = GroupStatistics(context.gateway, sessions, groups)
     moving = Moving(statistics, context.collations.has, is_here=partial(_is_here, groups), has_views=False)
     allowed = frozenset({Tier.GATHER}) if as_written else frozenset(Tier)
+    if "COLLATE" in sql.upper() or any(context.collations.has(one.table) for one in tables):
+        allowed -= {Tier.SPLIT}  # What groups have made of their rows would arrive without its collation.
     with context.binder.given(parameters) as binder:
         planned = plan_query(sql, parameters, catalog, binder, allowed, moving)
         if planned.plan.tier is Tier.ROUTE and _reads_here(groups, planned.plan):

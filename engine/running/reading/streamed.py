@@ -33,6 +33,7 @@ from ...planner.plan import Fragment, Move, Plan
 from ...results.opening import Opening, WantsArrow
 from ...results.result import Result
 from ...shards.binding import attached_sql, union_of
+from ...shards.elsewhere import empty_table
 from ...shards.names import shard_table
 from ...sql.parameters import check_parameters, parameters_in
 from ...storage import duck
@@ -158,7 +159,16 @@ class Streams:
         if self._spread is not None and self._spread.are_apart:
             kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
         bound = {fragment.name: self._bound(fragment, kept) for fragment in fragments}
-        return plan.merge_sql(lambda fragment: bound[fragment.name])
+        return plan.merge_sql(lambda fragment: self._collated(fragment, bound[fragment.name]))
+
+    def _collated(self, fragment: Fragment, relation: str) -> str:
+        """The rows that groups have of a table, with the collations of its columns: a union has those of any part."""
+        table = fragment.routes[0].table
+        is_apart = self._spread is not None and self._spread.are_apart and fragment.name in self._forms
+        if not is_apart or not self._stays(table):
+            return relation
+        columns = ", ".join(quote_identifier(column.name) for column in self._forms[fragment.name].columns)
+        return f"(SELECT {columns} FROM {empty_table(table)} UNION ALL FROM {relation})"
 
     def _bound(self, fragment: Fragment, kept: bool) -> str:
         """What stands for a fragment in the merge SQL. kept: its rows are read once, into a table."""
@@ -233,7 +243,8 @@ class Streams:
         if self._spread is not None and are_apart and not self._spread.is_elsewhere(place):
             return f"({self._spread.stand_in(fragment)})", False
         is_here = place == REFERENCE_SHARD and (self._spread is None or not self._spread.is_elsewhere(place))
-        if is_here or fragment.collates() or any(self._stays(route.table) for route in fragment.routes):
+        stays = fragment.collates() or any(self._stays(route.table) for route in fragment.routes)
+        if is_here or (stays and not are_apart):
             return f"({union_of(fragment)})", False
         if self._spread is None:
             for move in fragment.moves():

@@ -212,6 +212,23 @@ def test_other_tables_are_read_here(joined: Both, tmp_path: Path) -> None:
     assert joined.session.execute(sizes).fetchall() == [(200,)]
 
 
+@pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
+def test_collations_hold_over_groups(both: Both, begin: str) -> None:
+    both.create(
+        "c", "(id INTEGER, s VARCHAR COLLATE nocase, p VARCHAR)", "SHARD BY HASH (id) ON GROUPS (east, west)"
+    )
+    both.change("INSERT INTO c SELECT i, ['a', 'A', 'b', 'B'][i % 4 + 1] AS s, s FROM range(40) r(i)")
+    both.session.execute(begin)
+    for sql in (
+        "SELECT count(DISTINCT s), count(DISTINCT p) FROM c",
+        "SELECT lower(s), count(*) FROM c GROUP BY s",
+        "SELECT id FROM c ORDER BY s, id LIMIT 7",
+        "SELECT count(*) FROM c one JOIN c other ON one.s = other.p JOIN t ON t.id = one.id",
+        "SELECT count(*) FROM nation, t WHERE name COLLATE nocase = 'N' || t.n",
+    ):
+        both.check(sql)
+
+
 def test_random_queries_give_what_duckdb_gives() -> None:
     with opened("east", "west", "north") as both:
         fill(both)
