@@ -96,9 +96,13 @@ def forget_decisions(
 
 def _prepared(sessions: GroupSessions, group: str, older_than_s: float = 0.0) -> list[str]:
     """The names by which transactions over groups are prepared in this one."""
+    # Without an age no clock has a say: one that has gone back would hide some.
+    age = (
+        f" AND begun_at <= now() - INTERVAL {round(older_than_s * 1000)} MILLISECOND" if older_than_s else ""
+    )
     query = (
         f"SELECT session FROM duckraft.transactions WHERE state = 'prepared' AND session LIKE 'prepared {PREFIX}%'"
-        f" AND begun_at <= now() - INTERVAL {round(older_than_s * 1000)} MILLISECOND ORDER BY session"
+        f"{age} ORDER BY session"
     )
     # `prepared <name>`
     return [str(session).partition(" ")[2] for (session,) in sessions.execute(group, query).fetchall()]

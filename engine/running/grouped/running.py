@@ -102,7 +102,7 @@ def run(
             sessions.execute(group, statement.text, parameters).close()
         return Result((), significant(statement.text)[0].upper)
     if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE) or (
-        statement.kind in _FED and target_of(context, statement) is None
+        known is None and statement.kind in _FED and target_of(context, statement) is None
     ):
         return run_fed(context, statement, parameters)
     if statement.kind in _CHANGES_IN_PLACE and _has_target_here(context, statement):
