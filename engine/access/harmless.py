@@ -18,7 +18,8 @@ SETTINGS = (
     | OPERATORS_SETTINGS
     | words(
         """
-        duckraft_binding statement_timeout lock_timeout transaction_timeout idle_in_transaction_session_timeout
+        duckraft_binding duckraft_catalog_version
+        statement_timeout lock_timeout transaction_timeout idle_in_transaction_session_timeout
         default_transaction_isolation default_transaction_read_only default_table_strategy dialect consistency
         max_staleness failover_timeout slow_query_threshold slow_query_values
         cluster_name replication_mode heartbeat_interval failure_timeout absence_timeout replica_lag_limit read_balancer

@@ -29,6 +29,7 @@ from .groups.groups import NodeGroups
 from .groups.settling import Settling
 from .groups.standing import Told
 from .groups.upkeep import Home
+from .groups.warming import warm_up
 from .links.links import Links
 from .member import ClusterMember, set_files_aside
 from .options import NodeOptions
@@ -101,8 +102,7 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             running.callback(Settling(member.data.database).close)
         if options.member.cluster is not None:
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
-            # Its first client may come in a failover, and would wait for this as long as for the election.
-            _ = member.data.replica.gateway.permissions.native
+            warm_up(member.data.database, allows_files=options.clients.allow_files)
 
         def begin(server: Server) -> None:
             ending.begin(server)
