@@ -89,7 +89,8 @@ def _is_refused(folder: Path, rows: int, disk: str) -> bool:
                 click.echo(
                     f"one node says after {start / rows:.0%} of the rows {error.sqlstate}: {error.message}"
                 )
-                return error.sqlstate == _DISK_FULL
+                if error.sqlstate not in _UNDER_WAY:
+                    return error.sqlstate == _DISK_FULL
     click.echo("one node has room for all")
     return False
 

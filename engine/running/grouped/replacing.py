@@ -33,6 +33,7 @@ def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTa
     """Have all groups that have not yet make that change. The caller holds the write lock. Raises errors.Error."""
     table = one.table
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
+    sessions.planned.forget()  # The statement may have read the table that it replaces.
     try:
         for group in sorted(set(one.groups)):
             if made_by(sessions, group, replace(table, name=aside_name(table))):

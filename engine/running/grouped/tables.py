@@ -256,6 +256,7 @@ def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) 
 
 def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
     """Have groups drop what the catalog does not name. What cannot be reached does so another time."""
+    sessions.planned.forget()  # The statement may have read what it drops.
     left = set(gateway.catalog.strays)
     for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
         target = ".".join(map(quote_identifier, (stray.schema, stray.name)))
