@@ -27,7 +27,7 @@ _VALUES = 9
 """Columns of 8 bytes that nothing compresses."""
 _ROW_BYTES = 76
 """About what a row takes in a file of DuckDB, with its id."""
-_BLOCK_ROWS = 200_000
+_BLOCK_ROWS = 100_000
 _TRIES = 20
 _LOOK_S = 0.5
 _SUMS = f"SELECT count(*), sum(h0 % 1000), sum(h{_VALUES - 1} % 1000), min(id), max(id) FROM "
@@ -158,7 +158,8 @@ def _fill(cluster: Cluster, groups: Sequence[str]) -> bool:
 
 
 def _program(place: Place) -> Sequence[str]:
-    return [*node(place), "--shards", "2"]
+    # Each shard's file needs some 30 MB beside its rows while DuckDB merges row groups.
+    return [*node(place), "--shards", "1"]
 
 
 def _rows(start: int, end: int) -> str:

@@ -76,7 +76,7 @@ def read_alone(
     try:
         found = read(there)
     except Error as error:
-        if not is_loss(error):
+        if not _cannot_read(error):
             raise
         there.roll_back([group])
         return None
@@ -99,12 +99,17 @@ def follow(context: Context, sessions: GroupSessions, group: str, node: str) -> 
     try:
         begin_at(sessions, group, there)
     except Error as error:
-        if not is_loss(error):
+        if not _cannot_read(error):
             raise
         sessions.read_by.pop(group, None)
         there.roll_back([group])
         return False
     return True
+
+
+def _cannot_read(error: Error) -> bool:
+    """Whether a node is lost or behind, if only since its disk is full."""
+    return is_loss(error) or error.sqlstate == "53100"
 
 
 def _at(context: Context, sessions: GroupSessions, node: str, level: Consistency) -> GroupSessions:

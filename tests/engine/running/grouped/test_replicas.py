@@ -23,6 +23,7 @@ class Watched:
     def __init__(self, groups: InProcess, monkeypatch: pytest.MonkeyPatch) -> None:
         self.sent: list[tuple[str, str]] = []
         self.fails: Callable[[str, str], bool] = lambda _node, _sql: False
+        self.sqlstate = "08006"
         kind = type(groups.opened[0])
         for name in ("execute", "offer", "take"):
             monkeypatch.setattr(kind, name, self._watching(getattr(kind, name)))
@@ -32,7 +33,7 @@ class Watched:
             self.sent.append((session.node, sql))
             if self.fails(session.node, sql):
                 session.close()
-                raise OperationalError("the connection was lost", sqlstate="08006", outcome_known=False)
+                raise OperationalError("the connection was lost", sqlstate=self.sqlstate, outcome_known=False)
             return method(session, sql, *arguments, **options)
 
         return watched
@@ -89,7 +90,9 @@ def test_a_replica_sees_the_moment_at_which_commits_are_held(session, home, watc
 
 
 @pytest.mark.usefixtures("large")
-def test_the_primary_reads_for_a_replica_that_cannot(session, watched) -> None:
+@pytest.mark.parametrize("sqlstate", ["08006", "57P03", "53100"])
+def test_the_primary_reads_for_a_replica_that_cannot(session, watched, sqlstate) -> None:
+    watched.sqlstate = sqlstate
     session.execute(SUM).fetchall()
     watched.fails = lambda node, _sql: node == "west2"
     watched.sent.clear()
