@@ -40,6 +40,8 @@ DECISIONS = (
 _BUSY_S, _AGAIN_S = 5.0, 0.002
 HOLD_MS = 500
 """For so long a group lets others wait whose reader does not go on."""
+_LONGEST_HOLD_MS = 4000
+"""Where that is too short for a cut, as on machines with too much to do, each attempt asks for more."""
 
 
 def carry_out(steps: Steps[Answered], asking: Callable[[Ask], object]) -> Answered:
@@ -58,8 +60,8 @@ def carry_out(steps: Steps[Answered], asking: Callable[[Ask], object]) -> Answer
         return answered
 
 
-def ask(sessions: GroupSessions, wanted: Ask) -> object:
-    """What a group answers. Raises errors.Error."""
+def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
+    """What a group answers. tried_s: for how long a cut has been tried. Raises errors.Error."""
     match wanted:
         case Note(group, name):
             sessions.execute(group, _decision(name, is_committed=True)).close()
@@ -77,7 +79,7 @@ def ask(sessions: GroupSessions, wanted: Ask) -> object:
         case Refuse(group, name):
             return _refuse(sessions, group, name)
         case Hold(group):
-            return sessions.hold(group, HOLD_MS)
+            return sessions.hold(group, max(HOLD_MS, min(round(tried_s * 1000), _LONGEST_HOLD_MS)))
         case LetGo(group):
             return sessions.let_go(group)
     return None

@@ -125,6 +125,7 @@ class _Cutting:
         self._holders = holders
         self._looks = looks
         self._is_lost = False
+        self._began_s = time.monotonic()
 
     def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
         """Of what `groups` gives, which is returned. What fails over meanwhile is waited for. Raises errors.Error."""
@@ -142,7 +143,7 @@ class _Cutting:
                 return found
 
     def _ask(self, wanted: Ask) -> object:
-        answer = ask(self._holders, wanted)
+        answer = ask(self._holders, wanted, time.monotonic() - self._began_s)
         if isinstance(wanted, Hold) and wanted.group in self._looks:
             try:
                 self._looks[wanted.group]()

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import itertools
 from collections import Counter
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.running.grouped import replicas
+from duckraft.engine.running.grouped import moments, replicas
 
 from .in_process import InProcess
 
@@ -131,6 +133,13 @@ def test_a_loss_that_nobody_was_told_of_ends_the_commit(session, watched) -> Non
         session.execute("COMMIT")
     assert caught.value.sqlstate == "40001"
     assert session.execute(SUM).fetchall() == [(4500,)]
+
+
+def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypatch) -> None:
+    monkeypatch.setattr(moments, "time", SimpleNamespace(monotonic=itertools.count(0, 1.5).__next__))
+    assert session.execute(SUM).fetchall() == [(4500,)]
+    held = [int(sql.split()[3]) for _, sql in watched.sent if sql.startswith("HOLD COMMITS")]
+    assert held == [3000, 4000, 4000, 0, 0, 0]
 
 
 def test_one_group_is_read_at_its_primary_unless_the_session_needs_less(session, watched) -> None:
