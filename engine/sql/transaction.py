@@ -133,7 +133,7 @@ TransactionStatement = (
     | HoldSnapshot
 )
 
-HOLD_MS_MAX = 1000
+HOLD_MS_MAX = 4000
 
 _MODES = (
     "The modes are ISOLATION LEVEL READ UNCOMMITTED | READ COMMITTED | REPEATABLE READ | SERIALIZABLE,"

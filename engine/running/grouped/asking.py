@@ -29,6 +29,7 @@ from ...groups.steps import (
     Steps,
     Vote,
 )
+from ...sql.transaction import HOLD_MS_MAX
 from ...storage import interruption
 from ...types import quote_string
 from .sessions import GroupSessions
@@ -39,9 +40,8 @@ DECISIONS = (
 )
 _BUSY_S, _AGAIN_S = 5.0, 0.002
 HOLD_MS = 500
-"""For so long a group lets others wait whose reader does not go on."""
-_LONGEST_HOLD_MS = 4000
-"""Where that is too short for a cut, as on machines with too much to do, each attempt asks for more."""
+"""For so long a group lets others wait whose reader does not go on. Where that is too short for a cut, as on machines
+with too much to do, later attempts ask for more."""
 
 
 def carry_out(steps: Steps[Answered], asking: Callable[[Ask], object]) -> Answered:
@@ -79,7 +79,7 @@ def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
         case Refuse(group, name):
             return _refuse(sessions, group, name)
         case Hold(group):
-            return sessions.hold(group, max(HOLD_MS, min(round(tried_s * 1000), _LONGEST_HOLD_MS)))
+            return sessions.hold(group, max(HOLD_MS, min(round(tried_s * 1000), HOLD_MS_MAX)))
         case LetGo(group):
             return sessions.let_go(group)
     return None
