@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ...catalog.model import GroupedTable
-from ...errors import NotSupportedError, ProgrammingError
+from ...errors import Error, NotSupportedError, ProgrammingError, SerializationError
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.lexer import significant
@@ -19,6 +19,7 @@ from ...storage.rows import HANDED_IN
 from ...types import Parameters
 from ..context import Context
 from ..files.reading_files import reading_files
+from ..forwarding.at_primary import unknown_outcome
 from . import altering, changing, committing, ending, inserting, locking, merging, reading, tables
 from .answering import change_here
 from .explaining import explain
@@ -122,6 +123,8 @@ def run(
     except BaseException as error:
         if not context.connections.transactions.can_go_back(error):
             sessions.roll_back()  # What is left of the transaction can only be rolled back here, too.
+        if isinstance(error, Error) and error.sqlstate == "08006":
+            raise _after_loss(context, statement, error) from None
         is_alone = context.connections.transactions.current is None and HANDED_IN not in statement.text
         if not (is_alone and is_outdated(error)):
             raise
@@ -130,6 +133,17 @@ def run(
     raise NotSupportedError(
         f"{statement.kind.value.upper()} does not take a table over groups yet",
         hint="Queries, changes of rows and of definitions do.",
+    )
+
+
+def _after_loss(context: Context, statement: Statement, error: Error) -> Error:
+    """What it means that a connection to a group was lost while rows went there or came: the client's own is not."""
+    if context.connections.transactions.explicit is None and statement.kind in _CHANGES:
+        return unknown_outcome(error, "40003")
+    return SerializationError(
+        "the connection to a group was lost, and the transaction with it",
+        detail=error.message,
+        hint="Nothing of it was committed. Run it again from its beginning.",
     )
 
 

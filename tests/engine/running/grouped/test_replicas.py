@@ -135,6 +135,20 @@ def test_a_loss_that_nobody_was_told_of_ends_the_commit(session, watched) -> Non
     assert session.execute(SUM).fetchall() == [(4500,)]
 
 
+@pytest.mark.parametrize(("begin", "sqlstate"), [("SELECT 1", "40003"), ("BEGIN", "40001")])
+def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
+    session, home, monkeypatch, begin, sqlstate
+):
+    def lose(*_: object) -> None:
+        raise OperationalError("the connection was lost", sqlstate="08006", outcome_known=False)
+
+    session.execute(begin)
+    monkeypatch.setattr(type(home.gateway.groups.opened[0]), "hand_in", lose)
+    with pytest.raises(OperationalError) as caught:
+        session.execute("INSERT INTO t (id) FROM range(2000, 2010)")
+    assert caught.value.sqlstate == sqlstate
+
+
 def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypatch) -> None:
     monkeypatch.setattr(moments, "time", SimpleNamespace(monotonic=itertools.count(0, 1.5).__next__))
     assert session.execute(SUM).fetchall() == [(4500,)]
