@@ -45,6 +45,7 @@ class GatewayViews:
         self._waiting: list[Mentioning] = []
         self._hidden: list[Table] = []
         """Tables that have a column which calls what is not there."""
+        self._over_groups: dict[tuple[str, str], GroupedTable] = {}
 
     def show_all(self, tables: Iterable[Table]) -> None:
         """Make the views of tables when the database opens: one that cannot be read waits, and keeps no other away."""
@@ -81,9 +82,18 @@ class GatewayViews:
         """Make or renew what shows tables whose rows are in groups of nodes."""
         for one in tables:
             elsewhere.make(self._instance, one)
+            self._over_groups[one.table.key] = one
+
+    def is_behind(self, key: tuple[str, str]) -> bool:
+        """Whether the catalog in force has a table over groups that is about to be shown. Any thread may ask."""
+        one, shown = self._catalogs.in_force.grouped.get(key), self._over_groups.get(key)
+        if one is None or one is shown:
+            return False
+        return shown is None or (one.table.version, one.made_by) != (shown.table.version, shown.made_by)
 
     def hide_over_groups(self, one: GroupedTable) -> None:
         """Take away what shows such a table."""
+        self._over_groups.pop(one.table.key, None)
         self.hide(one.table)
         elsewhere.drop(self._instance, one.table)
 

@@ -20,6 +20,8 @@ from ..types import quote_identifier, quote_string
 from .binding import view_name
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from ..catalog.model import GroupedTable, Table
 
 log = logging.getLogger("duckraft.recovery")
@@ -41,16 +43,24 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
     with closing(connection.cursor()) as own:
         duck.execute(own, f"USE {DATABASE}")
         for statements in (one.made_by, (_bare(table),)):
-            duck.execute(own, f"DROP TABLE IF EXISTS {empty_table(table)}")
-            try:
-                for sql in statements:
-                    duck.execute(own, on_shards(sql))
-            except Error as error:
-                log.warning('table "%s" is shown without its keys: %s', table.name, error)
-            else:
-                if statements:
-                    break
+            if statements and _replace(own, table, statements):
+                break
     duck.execute(connection, _view(table))
+
+
+def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
+    """Whether these have made the empty one. Who looks meanwhile finds the old one."""
+    duck.execute(connection, "BEGIN")
+    try:
+        duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
+        for sql in statements:
+            duck.execute(connection, on_shards(sql))
+    except Error as error:
+        duck.execute(connection, "ROLLBACK")
+        log.warning('table "%s" is shown without its keys: %s', table.name, error)
+        return False
+    duck.execute(connection, "COMMIT")
+    return True
 
 
 def drop(connection: duck.Connection, table: Table) -> None:

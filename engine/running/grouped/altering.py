@@ -65,20 +65,27 @@ def alter(context: Context, statement: Statement, table: GroupedTable) -> Result
 
 
 def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
-    """These tables when no change of them is left to be finished. Raises OperationalError if that takes too long."""
+    """These tables when no change of them is left to be finished, and this node shows them as the catalog has them.
+
+    Raises OperationalError if that takes too long.
+    """
     gateway, ends_at = context.gateway, time.monotonic() + _WAIT_S
-    while any(one.change is not None for one in tables):
-        if context.connections.transactions.explicit is None:
+    while unsettled := _unsettled(gateway, tables):
+        if unsettled.change is not None and context.connections.transactions.explicit is None:
             finish(context)
-        elif time.monotonic() > ends_at:
-            raise _changing(tables)
         tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
-        if any(one.change is not None for one in tables):
+        if unsettled := _unsettled(gateway, tables):
             if time.monotonic() > ends_at:
-                raise _changing(tables)
+                raise _changing(unsettled)
             interruption.check()
             time.sleep(_STEP_S)
     return tables
+
+
+def _unsettled(gateway: Gateway, tables: list[GroupedTable]) -> GroupedTable | None:
+    return next(
+        (one for one in tables if one.change is not None or gateway.views.is_behind(one.table.key)), None
+    )
 
 
 def finish(context: Context) -> None:
@@ -143,7 +150,9 @@ def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: 
                 sessions.execute(group, change.undoing).close()
         except Error as error:
             raise _unfinished(group, error) from None
-    gateway.catalogs.publish(gateway.catalog.with_grouped(replace(one, change=None)))
+    before = replace(one, change=None)
+    gateway.catalogs.publish(gateway.catalog.with_grouped(before))
+    gateway.views.show_over_groups([before])  # It may not have known what it was made by.
 
 
 def _conclude(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange) -> None:
@@ -188,8 +197,8 @@ def _unfinished(group: str, error: Error) -> OperationalError:
     )
 
 
-def _changing(tables: list[GroupedTable]) -> OperationalError:
-    name = next(one.table.name for one in tables if one.change is not None)
+def _changing(one: GroupedTable) -> OperationalError:
+    name = one.table.name
     return OperationalError(
         f'the definition of "{name}" is being changed, and not all groups have the new one yet',
         sqlstate="55006",

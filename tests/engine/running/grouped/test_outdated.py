@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.errors import SerializationError
+from duckraft.engine.running.grouped import altering
 from tests.engine.two_nodes import two_nodes
 
 from .in_process import InProcess
@@ -84,3 +85,17 @@ def test_nobody_is_asked_but_once_after_other_definitions(behind) -> None:
     session.execute("COMMIT")
     assert session.execute("SELECT count(*) FROM u").fetchall() == [(30,)]
     assert node.waits == ["definitions"]
+
+
+def test_a_table_is_used_only_when_the_node_shows_it(behind, monkeypatch) -> None:
+    """A node that follows puts a catalog in force first, and then makes what DuckDB finds of it."""
+    node, session = behind
+    gateway = node.database.gateway
+    node.primary.session().execute(
+        "CREATE TABLE v (id INTEGER DEFAULT 7) SHARD BY HASH (id) ON GROUPS (east, west)"
+    )
+    new = node.primary.catalog.grouped["main", "v"]
+    gateway.catalogs.adopt(gateway.catalog.with_grouped(new))
+    monkeypatch.setattr(altering.time, "sleep", lambda _: gateway.views.show_over_groups([new]))
+    session.execute("INSERT INTO v DEFAULT VALUES")
+    assert session.execute("FROM v WHERE id = 7").fetchall() == [(7,)]
