@@ -163,7 +163,7 @@ class Gateway:
 
     def has_schema(self, schema: str) -> bool:
         """Whether this database has a schema of this name."""
-        with self.asking() as connection:
+        with self.asking(about_rows=False) as connection:
             found = duck.rows(
                 connection,
                 "SELECT 1 FROM system.main.duckdb_schemas()"
@@ -246,7 +246,7 @@ class Gateway:
 
     def keep_setting(self, name: str, value: str) -> None:
         """Let every session see that one of duckraft's global settings has this value."""
-        with self.system_lock, self.asking() as connection:
+        with self.system_lock, self.asking(about_rows=False) as connection:
             self.own_settings = {**self.own_settings, name: value}
             user_catalog.show_settings(connection, self.own_settings)
 
@@ -296,7 +296,7 @@ class Gateway:
 
     def _attached(self) -> set[str]:
         """The names of DuckDB's databases, folded."""
-        with self.asking() as connection:
+        with self.asking(about_rows=False) as connection:
             return {
                 name.lower()
                 for (name,) in duck.rows(

@@ -18,6 +18,7 @@ from ..sql.isolation import Isolation
 from ..sql.statement import Statement
 from ..storage import duck
 from ..storage.rows import HANDED_IN
+from ..system_tables.filling import system_tables_in
 from ..system_tables.protection import check_target
 from ..types import Parameters
 from . import administering, explaining, fencing, local, locks, settings, truncating
@@ -154,9 +155,7 @@ def _settle_moment(context: Context, statement: Statement) -> None:
         or not transaction.is_open
     ):
         return
-    if statement.kind in _SEE_NOTHING or (
-        statement.kind is StatementKind.SETTING and "(" not in statement.text
-    ):
+    if _sees_nothing(statement):
         return
     if gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
         from .grouped.ending import before_statement
@@ -287,6 +286,7 @@ def _run_unknown(
     sql = statement.text
     if statement.kind is not StatementKind.TRANSACTION:
         context.connections.transactions.check_usable()
+    if _may_read_rows(context, statement):
         with suppress(Error):  # Who reads the shard will hear of it.
             context.gateway.transactions.show()
     check_target(statement)
@@ -303,6 +303,19 @@ def _run_unknown(
     if statement.is_temporary or (context.temporaries and statement.kind in _OF_NAMES):
         temporary.note_temporaries(context)
     return result
+
+
+def _may_read_rows(context: Context, statement: Statement) -> bool:
+    """Whether it needs what memtables have. Who only watches the database must not keep them from filling."""
+    sql = statement.text
+    if statement.kind is StatementKind.QUERY and not context.has_own_state and system_tables_in(sql):
+        return context.at_primary.destinations.names_tables(context, sql)
+    return not _sees_nothing(statement)
+
+
+def _sees_nothing(statement: Statement) -> bool:
+    kind = statement.kind
+    return kind in _SEE_NOTHING or (kind is StatementKind.SETTING and "(" not in statement.text)
 
 
 def _run_with_files(

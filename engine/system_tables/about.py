@@ -19,7 +19,7 @@ DATABASE = "duckraft"
 
 
 def _version(gateway: Gateway) -> Sequence[Row]:
-    with gateway.asking() as connection:
+    with gateway.asking(about_rows=False) as connection:
         ((duckdb_version,),) = duck.rows(connection, "SELECT system.main.version()")
     return [(__version__, duckdb_version, platform.python_version(), gateway.catalog.version)]
 

@@ -21,12 +21,13 @@ if TYPE_CHECKING:
 SCHEMA = "duckraft"
 """Where they are; nothing else may be there."""
 
-_MENTIONED = re.compile(r'\bduckraft"?\s*\.\s*"?(\w*)', re.IGNORECASE)
+_MENTIONED = re.compile(r'\bduckraft"?\s*\.\s*(?:"?(\w+)|/\*|--)', re.IGNORECASE)
 
 
 def system_tables_in(text: str) -> set[str]:
-    """The names, folded, of the system tables that a statement may read."""
-    return {name.lower() for name in _MENTIONED.findall(text)}
+    """The names, folded, of the system tables that a statement may read; an empty one where a comment hides it."""
+    names = {name.lower() for name in _MENTIONED.findall(text)}
+    return {name for name in names if not name or name in shards.OF_SHARDS or name in _lists()}
 
 
 def fill_system_tables(gateway: Gateway, text: str) -> None:
@@ -34,18 +35,18 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
 
     Where it names nothing but `LISTS`, no shard is asked.
     """
-    names = [name.lower() for name in _MENTIONED.findall(text)]
+    names = sorted(system_tables_in(text))
     if not names:
         return
-    with gateway.system_lock, gateway.asking() as connection:
-        asks_shards = any(name not in _lists() for name in names)
+    asks_shards = any(name not in _lists() for name in names)
+    with gateway.system_lock, gateway.asking(about_rows=asks_shards) as connection:
         of_shards = shards.contents(gateway, connection) if asks_shards else ()
         _fill(connection, (*of_shards, *_listed(gateway, names)))
 
 
 def fill_list(gateway: Gateway, name: str) -> None:
     """Fill one of `LISTS`, whatever else the statement names: no shard can be in the way."""
-    with gateway.system_lock, gateway.asking() as connection:
+    with gateway.system_lock, gateway.asking(about_rows=False) as connection:
         _fill(connection, _listed(gateway, [name]))
 
 

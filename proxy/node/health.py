@@ -69,7 +69,7 @@ class Health:
     def _ask(self) -> None:
         try:
             self._outside = ailments_of_machine(self._gateway)
-            with self._gateway.asking() as connection:
+            with self._gateway.asking(about_rows=False) as connection:
                 duck.rows(connection, "SELECT 42")
             self._answer = None
         except Error as error:

@@ -178,6 +178,10 @@ class Destinations:
         """Whether a text may read rows of tables of the database, by whatever name."""
         if system_tables_in(sql) or _OF_CATALOGS.search(sql):
             return False
+        return self.names_tables(context, sql)
+
+    def names_tables(self, context: Context, sql: str) -> bool:
+        """Whether a text may name a table, view or macro of the database."""
         names = self._known(context)
         words = _words(sql)
         return bool(names.relations) and (

@@ -1,7 +1,7 @@
 """Ends what stayed undone in groups because the node that coordinated it is gone, and deadlocks over several of them.
 
-Every node does it for prepared transactions: whoever is first settles one, and the others find nothing. The primary
-does it for its own database, and finishes changes of definitions.
+The primary looks for prepared transactions, also in its own database, and finishes changes of definitions. All other
+nodes look less often, for groups that the primary does not reach: whoever is first settles one.
 Leaves to others: what their outcome is (`duckraft.engine.running.grouped`).
 """
 
@@ -17,13 +17,15 @@ from duckraft.engine.groups.steps import HOME
 from duckraft.engine.running.grouped.altering import finish
 from duckraft.engine.running.grouped.committing import forget_decisions, settle_group
 from duckraft.engine.running.grouped.deadlocks import end_deadlocks
+from duckraft.engine.running.grouped.home import is_primary
 from duckraft.engine.running.grouped.sessions import groups_of, sessions_of
 
 from ..repeating import Repeating
 
 INTERVAL_S = 5.0
 DEADLOCKS_S = 1.0
-_FORGETS_EVERY = 12
+_OTHERS_EVERY, _FORGETS_EVERY = 4, 12
+"""Of so many looks."""
 
 
 class Settling:
@@ -50,6 +52,9 @@ class Settling:
 
     def _look(self) -> None:
         context = self._session.context
+        self._count += 1
+        if self._count % _OTHERS_EVERY and not is_primary(context):
+            return
         with suppress(Error):  # A group that it needs has no primary now.
             finish(context)
         groups = groups_of(context)
@@ -58,7 +63,6 @@ class Settling:
         for group in [HOME, *groups] if has_prepared else groups:
             with suppress(Error):  # It has no primary now, or somebody else does it.
                 settle_group(sessions_of(context), group)
-        self._count += 1
         if groups and not self._count % _FORGETS_EVERY:
             with suppress(Error):
                 self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)

@@ -79,6 +79,28 @@ def test_whoever_reads_or_changes_rows_finds_them_all(
     assert sorted(database.session().execute(sql).fetchall()) == rows
 
 
+@pytest.mark.parametrize(
+    "sql",
+    ["FROM duckraft.transactions WHERE session LIKE 'duckraft.%'", "SET statement_timeout = '3s'"],
+)
+def test_who_only_watches_leaves_rows_waiting(database: Database, session: Session, sql: str) -> None:
+    database.session().execute(sql).close()
+    assert waiting(database)
+
+
+@pytest.mark.parametrize(
+    "count",
+    [
+        "SELECT rows FROM duckraft.tables",
+        "SELECT rows FROM duckraft./* all */tables",
+        "SELECT count(*) FROM t, duckraft.version",
+        "SELECT count(*) FROM query_table(chr(116)), duckraft.version",
+    ],
+)
+def test_rows_are_found_beside_system_tables(database: Database, session: Session, count: str) -> None:
+    assert database.session().execute(count).fetchall() == [(ENOUGH,)]
+
+
 def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
