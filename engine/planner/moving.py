@@ -15,6 +15,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from math import ceil
 
+from sqlglot import exp
+
 from ..catalog.model import Table
 from ..types import Column, quote_identifier
 from .analysis import TableRef
@@ -158,7 +160,7 @@ class Leavings:
         columns = needed_columns(ref.table, self._mentioned)
         where = self._where(ref)
         pieces = (
-            f"SELECT {columns} FROM ",
+            f"SELECT {'DISTINCT ' if _is_asked_for_keys(ref, columns) else ''}{columns} FROM ",
             TableSlot(ref.table),
             f" AS {quote_identifier(ref.name)}" + (f" WHERE {where}" if where else ""),
         )
@@ -235,6 +237,20 @@ class Leavings:
         if _is_primary_key(link.target, link.target_column):
             return min(1.0, kept / max(1, self._all_rows(link.target)))
         return min(1.0, kept / max(1, self._all_rows(link.source)))
+
+
+def _is_asked_for_keys(ref: TableRef, columns: str) -> bool:
+    """Whether all that counts of a reference is which integers one of its columns has, where these may repeat."""
+    join, scope = ref.node.parent, ref.scope
+    is_joined = isinstance(join, exp.Join) and join.this is ref.node and join.kind.upper() in ("SEMI", "ANTI")
+    parts = {name for name, part in scope.args.items() if part}
+    is_looked_for = isinstance(scope.parent, exp.Exists) and parts <= {"expressions", "from_", "where"}
+    return (is_joined or is_looked_for) and any(
+        quote_identifier(column.name) == columns
+        and column.type in INTEGERS
+        and not _is_primary_key(ref, column.name)
+        for column in ref.table.columns
+    )
 
 
 def _among(link: Link, keys: Sequence[Piece], *, is_first: bool) -> tuple[Piece, ...]:

@@ -60,14 +60,10 @@ def place(
         if found is not None:
             why = found
             continue
-        cost = sum(_cost(move) for move in moves.values())
+        cost = sum(move.all_bytes for move in moves.values())
         if best is None or cost < best.moved_bytes:
             best = Placing(moves, everywhere, anchor, cost)
     return best or why
-
-
-def _cost(move: Move) -> int:
-    return move.bytes + sum(_cost(first) for first in move.source.moves())
 
 
 _Candidate = tuple[dict[TableRef, Move], frozenset[TableRef], Anchored]
@@ -85,7 +81,7 @@ def _candidates(
         others = [ref for ref in refs if ref not in group]
         offers = [_offers(leavings, ref, group, anchor[1]) for ref in others]
         # The cheapest of each; where an outer join forbids a broadcast, all repartitioned may do.
-        for order in (_cost, _broadcast_last):
+        for order in (_cheapest, _broadcast_last):
             chosen = {
                 ref: min(offered, key=order) for ref, offered in zip(others, offers, strict=True) if offered
             }
@@ -99,8 +95,12 @@ def _candidates(
             yield buckets, frozenset(), ((), shards)
 
 
+def _cheapest(move: Move) -> tuple[bool, int]:
+    return False, move.all_bytes
+
+
 def _broadcast_last(move: Move) -> tuple[bool, int]:
-    return move.kind is MoveKind.BROADCAST, _cost(move)
+    return move.kind is MoveKind.BROADCAST, move.all_bytes
 
 
 def _offers(

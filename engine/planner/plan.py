@@ -70,6 +70,11 @@ class Move:
     rows: int
     bytes: int
 
+    @property
+    def all_bytes(self) -> int:
+        """With those of the moves that must be done first."""
+        return self.bytes + sum(first.all_bytes for first in self.source.moves())
+
     def describe(self) -> str:
         """What moves, from where to where, how much, and why: one line for EXPLAIN."""
         what = ", ".join(dict.fromkeys(route.name for route in self.source.routes))
@@ -185,6 +190,11 @@ class Plan:
     def provisional(self) -> bool:
         """Whether it is not to be kept: in a moment, or for other parameters, other shards may be left out."""
         return any(route.provisional for route in self.routes)
+
+    @property
+    def moved_bytes(self) -> int:
+        """About how many go from shard to shard."""
+        return sum(move.all_bytes for fragment in self.fragments() for move in fragment.moves())
 
     def fragments(self) -> tuple[Fragment, ...]:
         """The fragments in the order in which the merge SQL names them, each once."""

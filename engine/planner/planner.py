@@ -151,10 +151,10 @@ def _split(
 ) -> Planned:
     """Push what can be pushed, of the query as it is written or as a rule writes it; gather the rest."""
     text = query.analysis.text
-    outcome = split(query, catalog.version, binder, moving)
+    outcome = as_written = split(query, catalog.version, binder, moving)
     rewritten = (
         rewrite(query.analysis, catalog, binder, moves=moving is not None)
-        if isinstance(outcome, str)
+        if isinstance(outcome, str) or outcome.moved_bytes
         else None
     )
     because = ""
@@ -168,6 +168,10 @@ def _split(
         routes = {ref: router.route(parameters) for ref, router in by_ref.items()}
         query = Query(rewritten.analysis, conditions, _pruned(routes, conditions, parameters, statistics))
         outcome = split(query, catalog.version, binder, moving)
+    if isinstance(as_written, Plan) and (
+        isinstance(outcome, str) or as_written.moved_bytes <= outcome.moved_bytes
+    ):
+        return Planned(as_written, text, None)
     if isinstance(outcome, Plan):
         return Planned(replace(outcome, reason=because + outcome.reason), text, None, more)
     pushed = push_subqueries(query, binder, moving)

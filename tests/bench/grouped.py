@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -39,13 +38,16 @@ def cluster_in_groups(
 
 def wait_for_groups(cluster: Cluster, asked: str = "n1") -> None:
     """Return when all groups are complete. Raises TimeoutError."""
-    ends_at = time.monotonic() + PATIENCE_S
-    query = (
-        "SELECT count(*) FROM duckraft.groups WHERE primary_node IS NULL OR len(present_nodes) < len(nodes)"
+    _wait_until_none(
+        cluster, asked, "duckraft.groups", "primary_node IS NULL OR len(present_nodes) < len(nodes)"
     )
-    while cluster[asked].ask(query) != [(0,)]:
+
+
+def _wait_until_none(cluster: Cluster, asked: str, table: str, condition: str) -> None:
+    ends_at = time.monotonic() + PATIENCE_S
+    while found := cluster[asked].ask(f"FROM {table} WHERE {condition}"):
         if time.monotonic() > ends_at:
-            raise TimeoutError(f"groups are not complete: {cluster[asked].ask('FROM duckraft.groups')}")
+            raise TimeoutError(f"{table} still has {found}")
         time.sleep(_LOOK_S)
 
 
@@ -59,7 +61,10 @@ def worked_s(cluster: Cluster) -> dict[str, float]:
 
 
 def idle_share(cluster: Cluster) -> dict[str, float]:
-    """The part of a processor that each node takes while nobody needs it."""
+    """The part of a processor that each node takes while nobody needs it, once all replicas have caught up."""
+    _wait_until_none(
+        cluster, "n1", "duckraft.group_replicas", "lag_bytes IS DISTINCT FROM 0 OR lag_s IS DISTINCT FROM 0"
+    )
     before = worked_s(cluster)
     time.sleep(_IDLE_S)
     return {name: (after - before[name]) / _IDLE_S for name, after in worked_s(cluster).items()}
@@ -72,5 +77,5 @@ def processes(cluster: Cluster, name: str) -> list[int]:
 
 
 def _process_s(process: int) -> float:
-    fields = Path(f"/proc/{process}/stat").read_text().rpartition(") ")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    """By Linux's clock of that process, as clock_getcpuclockid(3) numbers it: /proc counts in hundredths only."""
+    return time.clock_gettime((~process << 3) | 2)

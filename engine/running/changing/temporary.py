@@ -64,8 +64,8 @@ def note_temporaries(context: Context) -> None:
 
 
 def keep_up(context: Context) -> None:
-    """Note them anew where a transaction has begun or ended since: DuckDB undoes what was made and dropped in it."""
-    if context.has_own_state and context.noted_in is not context.connections.transactions.explicit:
+    """Note them anew where they were noted in a transaction that has ended: DuckDB may have undone what it did."""
+    if context.noted_in is not None and context.noted_in is not context.connections.transactions.explicit:
         note_temporaries(context)
 
 

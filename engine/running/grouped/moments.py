@@ -74,9 +74,8 @@ def _read_together(
     wanted = [*looks, *groups]
     for group, node in replicas.in_turn(context, lent, groups).items() if is_large else ():
         # It catches up before anybody holds commits, and once more while they do.
-        follow = partial(replicas.follow, context, lent, group, node)
-        if follow():
-            looks = looks | {group: follow}
+        if replicas.catch_up(context, lent, group, node):
+            looks = looks | {group: partial(replicas.follow, context, lent, group, node)}
     try:
         _Cutting(lent, looks).run(lambda: wanted)
     except Error as error:

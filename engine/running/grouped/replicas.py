@@ -14,6 +14,7 @@ from __future__ import annotations
 import itertools
 import zlib
 from collections.abc import Callable, Collection
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ...errors import Error
@@ -29,6 +30,8 @@ Found = TypeVar("Found")
 
 LARGE_BYTES = 32 << 20
 """From here on reading takes longer than bringing another node to the primary's moment does."""
+_WAITS = "SELECT 1"
+"""A node waits before any query that it reads for another."""
 
 
 class ReadTurns:
@@ -93,11 +96,22 @@ def begin_at(sessions: GroupSessions, group: str, there: GroupSessions) -> Group
     return there
 
 
+def catch_up(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
+    """Have a node show what the group's primary shows now; whether it can. Raises errors.Error."""
+    there = _at(context, sessions, node, Consistency.STRONG)
+    return _tried(sessions, group, there, lambda: there.execute(group, _WAITS).close())
+
+
 def follow(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
     """Have a node read a group for these sessions, as its primary shows it now; whether it can. Raises errors.Error."""
     there = _at(context, sessions, node, Consistency.STRONG)
+    return _tried(sessions, group, there, partial(begin_at, sessions, group, there))
+
+
+def _tried(sessions: GroupSessions, group: str, there: GroupSessions, ask: Callable[[], object]) -> bool:
+    """Whether a node has done what it was asked for. If not, the primary reads."""
     try:
-        begin_at(sessions, group, there)
+        ask()
     except Error as error:
         if not _cannot_read(error):
             raise

@@ -6,6 +6,7 @@ ones would take; processor time does: that of the node that has most to do.
 
 from __future__ import annotations
 
+import math
 import re
 import tempfile
 import time
@@ -64,7 +65,7 @@ def run(
     Returns whether all answers were right.
     """
     files, replicas = data.generate(scale, folder).resolve(), layout[2]
-    runs += -runs % replicas  # The nodes of a group take turns.
+    runs += -runs % math.lcm(replicas, _turns(replicas))
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place,
         duckdb.connect(str(Path(place) / "one.duckdb"), config={"threads": threads}) as plain,
@@ -86,6 +87,11 @@ def run(
             return _measure(cluster, plain, session, runs, replicas, queries)
 
 
+def _turns(replicas: int) -> int:
+    """After how many queries all nodes of the asked one's group have had their turns: it gets half as many."""
+    return 2 * replicas - 1
+
+
 def _measure(
     cluster: Cluster,
     plain: duckdb.DuckDBPyConnection,
@@ -103,7 +109,9 @@ def _measure(
         fault = difference(expected, sharded_answer(session.execute, sql), ordering(sql, expected.names))
         wrong += fault is not None
         ask = partial(sharded_answer, session.execute, sql)
-        for _ in range(replicas - 1):  # The others of each group have planned it then, and have its pages.
+        for _ in range(
+            _turns(replicas) - 1
+        ):  # The others of each group have planned it then, and have its pages.
             ask()
         costs.append(_cost(cluster, idle, runs, partial(plain_answer, plain, sql), ask))
         click.echo(f"{number:>5} {costs[-1]}" + (f"  WRONG: {fault}" if fault else ""))
@@ -128,21 +136,19 @@ def _cost(
     ask: Callable[[], object],
 ) -> _Cost:
     """The mean cost of a query. idle: what nodes take without any, which does not count."""
-    began_s = time.process_time()
-    for _ in range(runs):
-        ask_plain()
-    plain_s = time.process_time() - began_s
     sides = {process: "others" for name in cluster.nodes for process in processes(cluster, name)}
     sides[processes(cluster, _ASKED)[0]] = _ASKED
     traffic, everything = sent(sides), over_loopback()
-    worked, began_s = worked_s(cluster), time.monotonic()
-    for _ in range(runs):
+    plain_s, nodes_s = 0.0, dict.fromkeys(cluster.nodes, 0.0)
+    for _ in range(runs):  # In turns: the machine's speed changes from one second to the next.
+        began_s = time.process_time()
+        ask_plain()
+        plain_s += time.process_time() - began_s
+        worked, began_s = worked_s(cluster), time.monotonic()
         ask()
-    took_s = time.monotonic() - began_s
-    nodes_s = {
-        name: max(0.0, after - worked[name] - idle[name] * took_s) / runs
-        for name, after in worked_s(cluster).items()
-    }
+        took_s = time.monotonic() - began_s
+        for name, after in worked_s(cluster).items():
+            nodes_s[name] += (after - worked[name] - idle[name] * took_s) / runs
     return _Cost(
         plain_s / runs, nodes_s, (over_loopback() - everything) // runs, between(traffic, sent(sides)) // runs
     )

@@ -101,6 +101,7 @@ MOVING = [
     "SELECT a.x, count(*) FROM a JOIN b ON a.k = b.k GROUP BY a.x",
     "SELECT a.x, max(d) FROM a LEFT JOIN c ON a.x = c.x AND d > '2026-02-01' GROUP BY a.x",
     "SELECT sum(a.k), sum(b.k), max(d) FROM a, b, c WHERE a.x = b.x AND b.x = c.x AND e < 9",
+    "SELECT count(*), sum(id) FROM t ANTI JOIN c ON c.x = t.n",
 ]
 GATHERED = [
     "SELECT name FROM t JOIN few USING (n) WHERE id < 9 AND NOT EXISTS (FROM a WHERE x = id AND k > 2903)",
@@ -117,6 +118,24 @@ def test_rows_are_moved_to_the_groups_that_join_them(joined: Both) -> None:
         assert plan is not None
         assert any(fragment.moves() for fragment in plan.fragments())
         assert joined.temporaries() == []
+
+
+@pytest.mark.parametrize("negation", ["", "NOT"])
+def test_keys_that_are_only_asked_for_move_once(joined: Both, negation: str) -> None:
+    joined.check(f"SELECT count(*), sum(k) FROM a WHERE {negation} EXISTS (FROM t WHERE t.n = a.k)")
+    (fragment,) = joined.session.context.execution.plan.fragments()
+    (move,) = fragment.moves()
+    assert move.source.sql(lambda table: table.name).startswith('SELECT DISTINCT "n" FROM t')
+
+
+def test_rows_stay_where_another_wording_finds_their_partners(joined: Both) -> None:
+    joined.create("u", "(uid BIGINT, w INTEGER)", "SHARD BY HASH (uid) ON GROUPS (east, west, north)")
+    joined.change("INSERT INTO u SELECT i // 2, i % 7 FROM range(40) r(i)")
+    joined.check(
+        "SELECT n, count(*) FROM t WHERE EXISTS (SELECT * FROM u WHERE uid = id AND w < 2) GROUP BY n"
+    )
+    plan = joined.session.context.execution.plan
+    assert (plan.tier, plan.moved_bytes) == (Tier.SPLIT, 0)
 
 
 def test_rows_are_moved_within_a_transaction_that_has_changed_them(joined: Both) -> None:
