@@ -147,6 +147,11 @@ class Raft:
         if isinstance(self._role, Follower):
             self._role.wait_again()
 
+    def lose_contact(self, server: int) -> None:
+        """There is no connection to a server. It is a hint: no election comes before the shortest timeout."""
+        if isinstance(self._role, Follower) and self._state.leader == server:
+            self._role.miss_leader()
+
     # What may be asked for
 
     def propose(self, data: bytes) -> None:

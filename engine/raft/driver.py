@@ -197,6 +197,10 @@ class Driver:
             self._hesitates = hesitates
             self.call(lambda raft: raft.hesitate(hesitates))
 
+    def lose_contact(self, server: int) -> None:
+        """As `Raft.lose_contact`."""
+        self.call(lambda raft: raft.lose_contact(server))
+
     def start(self) -> None:
         """Begin to take part."""
         for work, name in ((self._run, "raft"), (self._beat, "pulse")):

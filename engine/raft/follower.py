@@ -24,6 +24,9 @@ from .messages import (
 )
 from .state import Next, ReadState, State
 
+_TURN_TICKS = 4
+"""Enough for an election, whose votes go to the disks."""
+
 
 @dataclass(slots=True)
 class _Incoming:
@@ -41,11 +44,13 @@ class Follower:
         self._state = state
         self._ticks_silent = 0
         self._timeout = state.election_timeout()
+        self._turn: int | None = None
+        """Takes the place of the timeout while the leader seems gone."""
         self._incoming: _Incoming | None = None
 
     def tick(self) -> Next | None:
         self._ticks_silent += 1
-        if self._ticks_silent < self._timeout:
+        if self._ticks_silent < (self._turn or self._timeout):
             return None
         self.wait_again()
         self._state.leader = None
@@ -55,6 +60,17 @@ class Follower:
         """Begin to wait for the leader anew, for as long as chance has it."""
         self._ticks_silent = 0
         self._timeout = self._state.election_timeout()
+        self._turn = None
+
+    def miss_leader(self) -> None:
+        """Unless the leader is heard again, campaign as early as others may vote: one voter after the other."""
+        state = self._state
+        if state.may_campaign and not state.hesitates:
+            before = sum(
+                one < state.id and one != state.leader for one in state.log.memberships.latest.voters
+            )
+            ticks = state.settings.election_ticks
+            self._turn = min(ticks + 1 + _TURN_TICKS * before, 2 * ticks)
 
     def hears_leader(self) -> bool:
         return self._state.leader is not None and self._ticks_silent < self._state.settings.election_ticks
@@ -85,7 +101,7 @@ class Follower:
         state = self._state
         invariant(state.leader in (None, message.sender), "there is one leader in a term")
         state.leader = message.sender
-        self._ticks_silent = 0
+        self._ticks_silent, self._turn = 0, None
 
     def _check_has(self, index: int) -> None:
         """Raise LogDamagedError if this log lacks an entry that the leader has from it that it was durable here."""

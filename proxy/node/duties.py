@@ -116,6 +116,8 @@ class Duties:
         self._replicas_keep_up = not any(map(self.reports.falls_behind, others))
         status = self._replica.journal.driver.status()
         self.detector.expect(status.membership.voters)
+        if status.leader is not None and not status.leads and self._links.is_lost(status.leader):
+            self._replica.journal.driver.lose_contact(status.leader)
         for member in members:
             if status.leader not in (None, member.number) and self.detector.is_silent(member.number):
                 self._give_up(member.number)

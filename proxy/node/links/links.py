@@ -215,6 +215,11 @@ class Links:
         node = self._neighbours.get(number)
         return None if node is None else node.contact.heard_at
 
+    def is_lost(self, number: int) -> bool:
+        """Whether the connection to a node has ended or was refused, and there is no new one."""
+        node = self._neighbours.get(number)
+        return node is not None and node.link is not None and node.link.failure is not None
+
     def states(self) -> list[LinkState]:
         """How things stand with each node whose address is known, by number."""
         nodes = sorted(self._neighbours.copy().items())

@@ -66,6 +66,31 @@ def test_a_server_that_hesitates_lets_others_campaign_first() -> None:
     assert isinstance(hesitating.role, Candidate)
 
 
+def ticks_until_it_campaigns(number: int, *, lost: int, is_heard_again: bool = False) -> int:
+    first = Snapshot(0, 0, MEMBERS, b"")
+    server = Raft(number, Settings(election_ticks=100), random.Random(0), Persisted(HardState(1), first))
+    heartbeat = Heartbeat(2, number, 1, 0, 1)
+    server.step(heartbeat)
+    server.lose_contact(lost)
+    if is_heard_again:
+        server.step(heartbeat)
+    ticks = 0
+    while isinstance(server.role, Follower):
+        server.tick()
+        ticks += 1
+    return ticks
+
+
+def test_voters_campaign_in_turn_as_soon_as_they_may_when_the_leader_is_gone() -> None:
+    assert [ticks_until_it_campaigns(number, lost=2) for number in (1, 3)] == [101, 105]
+
+
+def test_nobody_hurries_for_another_server_or_a_leader_that_is_back() -> None:
+    by_chance = ticks_until_it_campaigns(1, lost=3)
+    assert by_chance > 105
+    assert ticks_until_it_campaigns(1, lost=2, is_heard_again=True) == by_chance
+
+
 def test_a_shorter_patience_holds_from_the_silence_on_that_is_going_on() -> None:
     first = Snapshot(0, 0, Membership(frozenset({1, 2})), b"")
     server = Raft(1, Settings(election_ticks=1000), random.Random(1), Persisted(HardState(), first))
