@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from ..types import Parameters
     from .forwarding.at_primary import AtPrimary
     from .forwarding.read_consistency import ReadConsistency
-    from .grouped.sessions import GroupSessions
+    from .grouped.connections.sessions import GroupSessions
     from .prepared import Prepared
 
 

@@ -65,7 +65,7 @@ def _change_roles(context: Context, statement: Statement, parameters: Parameters
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
     if context.gateway.groups is None and not context.gateway.catalog.grouped:
         return definitions.define(context, statement, parameters)
-    from .grouped.tables import create  # Late: few databases have groups.
+    from .grouped.definitions.tables import create  # Late: few databases have groups.
 
     return create(context, statement, parameters)
 
@@ -128,7 +128,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         if isinstance(error, IntegrityError) and error.violated is None:
             _tell_violated(context, statement.written, error)
         if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
-            from .grouped.missing import tell_missing  # Late: few databases have groups.
+            from .grouped.names.missing import tell_missing  # Late: few databases have groups.
 
             tell_missing(context, statement, error)
         if isinstance(error, RecursionError):
@@ -158,7 +158,7 @@ def _settle_moment(context: Context, statement: Statement) -> None:
     if _sees_nothing(statement):
         return
     if gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
-        from .grouped.ending import before_statement
+        from .grouped.transactions.ending import before_statement
 
         before_statement(context, transaction, statement)
     else:
@@ -169,7 +169,7 @@ def _fail(context: Context, error: BaseException) -> None:
     """A statement has failed, and with it the transaction that is open."""
     context.connections.transactions.fail(error)
     if context.group_sessions is not None:
-        from .grouped.ending import after_failure
+        from .grouped.transactions.ending import after_failure
 
         after_failure(context)
 

@@ -16,7 +16,7 @@ import duckdb
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.grouped.deadlocks import end_deadlocks
+from duckraft.engine.running.grouped.transactions.deadlocks import end_deadlocks
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Parameters, Row
 from tests.engine.running.grouped.in_process import InProcess

@@ -511,7 +511,7 @@ _WAIT = object()
 def _following(
     steps: Steps[None], groups: Sequence[str], found: dict[str, Sequence[Change]], *, is_late: bool
 ) -> Generator[Any, Any, None]:
-    """A cut in which replicas of these groups look behind each hold, as `running/grouped/moments.py` has them do."""
+    """A cut in which replicas of these groups look behind each hold, as the engine's `moments.py` has them do."""
     go_on = partial(steps.send, None)
     while True:
         try:

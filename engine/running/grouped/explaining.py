@@ -1,8 +1,8 @@
 """EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE of statements about tables over groups: each group is a shard.
 
 Promises: the plan is the one that runs. Without ANALYZE nothing is run.
-Leaves to others: the plans themselves (`reading.py`), how they look (`planner/explain.py`), what a group does with its
-part: EXPLAIN tells that there.
+Leaves to others: the plans themselves (`queries/reading.py`), how they look (`planner/explain.py`), what a group does
+with its part: EXPLAIN tells that there.
 """
 
 from __future__ import annotations
@@ -36,14 +36,14 @@ from ...types import Parameters
 from ..changing.columns import described_columns
 from ..context import Context
 from ..explaining import check_binds, routes_result, told
-from .inserting import only_group
-from .naming import explained, target_of
-from .planning import plan_over
-from .reading import run_plan
+from .changes.inserting import only_group
+from .names.naming import explained, target_of
+from .queries.planning import plan_over
+from .queries.reading import run_plan
 
 if TYPE_CHECKING:
     from ...catalog.model import GroupedTable
-    from .sessions import GroupSessions
+    from .connections.sessions import GroupSessions
 
 
 def explain(

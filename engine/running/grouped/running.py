@@ -20,18 +20,21 @@ from ...types import Parameters
 from ..context import Context
 from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
-from . import altering, changing, committing, ending, inserting, locking, merging, reading, tables
-from .answering import change_here
+from .changes import changing, inserting, locking, merging
+from .changes.answering import change_here
+from .changes.feeding import run_fed
+from .changes.known_inserts import KnownInserts
+from .changes.numbering import check_may_draw
+from .connections.home import is_primary
+from .connections.outdated import is_outdated
+from .connections.sessions import GroupSessions, sessions_of
+from .definitions import altering, tables
 from .explaining import explain
-from .feeding import run_fed
-from .home import is_primary
-from .known_inserts import KnownInserts
-from .naming import EXPLAINS, find, named, target_of
-from .numbering import check_may_draw
-from .outdated import is_outdated
-from .own_types import written_out
-from .sessions import GroupSessions, sessions_of
-from .views import with_views
+from .names.naming import EXPLAINS, find, named, target_of
+from .names.own_types import written_out
+from .names.views import with_views
+from .queries import reading
+from .transactions import committing, ending
 
 _READ_ROWS = frozenset(
     {

@@ -14,11 +14,11 @@ from functools import partial
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.groups.steps import HOME
-from duckraft.engine.running.grouped.altering import finish
-from duckraft.engine.running.grouped.committing import forget_decisions, settle_group
-from duckraft.engine.running.grouped.deadlocks import end_deadlocks
-from duckraft.engine.running.grouped.home import is_primary
-from duckraft.engine.running.grouped.sessions import groups_of, sessions_of
+from duckraft.engine.running.grouped.connections.home import is_primary
+from duckraft.engine.running.grouped.connections.sessions import groups_of, sessions_of
+from duckraft.engine.running.grouped.definitions.altering import finish
+from duckraft.engine.running.grouped.transactions.committing import forget_decisions, settle_group
+from duckraft.engine.running.grouped.transactions.deadlocks import end_deadlocks
 
 from ..repeating import Repeating
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.running.grouped.sessions import GroupSessions
+from duckraft.engine.running.grouped.connections.sessions import GroupSessions
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
 

@@ -13,7 +13,7 @@ from duckraft.engine.results.offered import fetched
 from duckraft.engine.results.opening import exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
-from duckraft.engine.running.grouped.offering import offer
+from duckraft.engine.running.grouped.queries.offering import offer
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN
 

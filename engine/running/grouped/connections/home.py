@@ -1,0 +1,77 @@
+"""The database that has the catalog, and all tables that are not over groups, as a part of transactions over groups.
+
+What a transaction has there is the session's own transaction: on this node, or at the primary. Whatever else the rules
+ask of it (`groups/steps.py`) is asked of the primary in a session beside that one, which may do everything.
+Leaves to others: the commit (`transactions/committing.py`), queries that read both kinds of tables
+(`transactions/beside.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+from ....errors import InternalError
+from ....gateway.consistency import Consistency
+from ....gateway.sessions import Client
+from ....sql.isolation import Isolation
+from ....sql.statement import Statement
+from ...forwarding import forwarding
+from ...forwarding.at_primary import labelled
+from ...holding import TURN_S, held
+from ...transactions import transact
+
+if TYPE_CHECKING:
+    from ....gateway.cluster import PrimarySession
+    from ....results.result import Result
+    from ...context import Context
+
+
+def open_beside(context: Context, timeout_s: float) -> PrimarySession:
+    """A session at the primary, which refuses what it is sent once that is another node. Raises errors.Error."""
+    cluster, open_here = context.gateway.cluster, context.gateway.open_session
+    if open_here is None:
+        raise InternalError("a database whose statements run has sessions")
+    if cluster is None:
+        return open_here(labelled(context, Client()))
+    client = labelled(context, Client(node=cluster.node))
+    return held(
+        lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, TURN_S),
+        time.monotonic() + timeout_s,
+        cluster,
+    )
+
+
+def transact_at_home(context: Context, sql: str) -> Result:
+    """Run a statement about the session's transaction as if there were no groups. Raises errors.Error."""
+    cluster = context.gateway.cluster
+    if cluster is None:
+        return transact(context, Statement(sql), None)
+    return forwarding.run(context, cluster, Statement(sql), None, transact)
+
+
+def is_bound_at_primary(context: Context) -> bool:
+    """Whether the session's transaction may have changes or locks at the primary, which is another node."""
+    transaction = context.at_primary.transaction
+    return transaction is not None and (
+        not context.at_primary.has_only_read or transaction.isolation is Isolation.SERIALIZABLE
+    )
+
+
+def takes_part(context: Context) -> bool:
+    """Whether the session's transaction has changes or locks there, which must last until its outcome is known."""
+    transactions = context.connections.transactions
+    transaction = transactions.explicit
+    return transaction is not None and (
+        is_bound_at_primary(context) or transactions.shared.binds(transaction)
+    )
+
+
+def is_primary(context: Context) -> bool:
+    """Whether this node makes the changes of the database, as one does that is in no cluster."""
+    return context.gateway.cluster is None or context.gateway.cluster.is_primary
+
+
+def may_lag(context: Context) -> bool:
+    """Whether the session has agreed to read what this node has, rather than ask the primary."""
+    return not is_primary(context) and context.reads.consistency is not Consistency.STRONG

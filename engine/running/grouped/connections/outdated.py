@@ -1,0 +1,81 @@
+"""Keeps a node that has not heard of a new definition from sending rows where the old one had them.
+
+A table's rows go to other groups only by DROP or OR REPLACE, which the catalog has before any group changes. So a node
+tells each group at which version of that group's own catalog it was last certain to be up to date, and a group that has
+another one refuses. The node then catches up, and sends the statement again, or plans it anew.
+Promises: nobody else is asked while no definition changes.
+Leaves to others: telling groups, and sending again (`sessions.py`), planning anew (`running.py`), refusing
+(`running/fencing.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ....errors import SerializationError
+from ....gateway.consistency import Consistency
+from ...holding import TURN_S, held
+
+if TYPE_CHECKING:
+    from ....catalog.model import GroupedTable
+    from ....gateway.gateway import Gateway
+    from ...context import Context
+
+_OUTDATED = "a table of this statement was made anew since it was planned"
+
+
+class ConfirmedVersions(dict[str, int]):
+    """By group, the version of its catalog at which this node was up to date."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        super().__init__()
+
+
+class PlannedTables:
+    """The tables over groups of the statement that a session runs, as it has found them."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._of: object = None
+        self._tables: list[GroupedTable] = []
+
+    @property
+    def tables(self) -> list[GroupedTable]:
+        """Also those of the statements that it runs as its parts."""
+        return self._tables if self._of is self._context.execution else []
+
+    def add(self, tables: Iterable[GroupedTable]) -> None:
+        """It is about these, too."""
+        self._of, self._tables = self._context.execution, [*self.tables, *tables]
+
+    def forget(self) -> None:
+        """It is planned anew."""
+        self._of = None
+
+    def check(self) -> None:
+        """Raise SerializationError if the rows of one are elsewhere by now."""
+        grouped = self._context.gateway.catalog.grouped
+        for one in self.tables:
+            now = grouped.get(one.table.key)
+            if now is None or (now.groups, now.table.strategy.to_json()) != (
+                one.groups,
+                one.table.strategy.to_json(),
+            ):
+                raise SerializationError(_OUTDATED, hint="Run the transaction again from its beginning.")
+
+
+def is_outdated(error: BaseException) -> bool:
+    """Whether `PlannedTables.check` has raised it."""
+    return isinstance(error, SerializationError) and error.message == _OUTDATED
+
+
+def confirm(context: Context, group: str, version: int) -> None:
+    """Return when this node has all definitions that a group of this version can have. Raises errors.Error."""
+    cluster = context.gateway.cluster
+    if cluster is not None:
+        wait = partial(cluster.wait_readable, Consistency.STRONG, TURN_S, only_definitions=True)
+        held(wait, time.monotonic() + context.at_primary.failover_timeout_s, cluster)
+    context.gateway.shared(ConfirmedVersions)[group] = version

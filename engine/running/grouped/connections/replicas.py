@@ -1,0 +1,134 @@
+"""Which node of a group reads for a query that is no part of a transaction there: its primary, or another.
+
+- A query of one group: another node, unless the session's reads are `strong`. It stays with one, its own if that keeps
+  the group.
+- A query of several: commits are held at the primaries in any case. The nodes of each group take turns at large ones.
+Promises: a node that is lost or behind fails no query: the primary reads in its place. At every level but `weak` a
+session never sees less of a group than it has seen or changed there.
+Leaves to others: the moment that is seen (`transactions/moments.py`), how a node knows that it is up to date
+(`forwarding/read_consistency.py` there).
+"""
+
+from __future__ import annotations
+
+import itertools
+import zlib
+from collections.abc import Callable, Collection
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from ....errors import Error
+from ....gateway.consistency import Consistency
+from ....types import quote_string
+from .sessions import GroupSessions, is_loss
+
+if TYPE_CHECKING:
+    from ....gateway.gateway import Gateway
+    from ...context import Context
+
+Found = TypeVar("Found")
+
+LARGE_BYTES = 32 << 20
+"""From here on reading takes longer than bringing another node to the primary's moment does."""
+_WAITS = "SELECT 1"
+"""A node waits before any query that it reads for another."""
+
+
+class ReadTurns:
+    """Which node of each group is next. Of one database."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self._turns: dict[str, itertools.count[int]] = {}
+
+    def next(self, group: str, count: int) -> int:
+        """The place of one of so many nodes."""
+        return next(self._turns.setdefault(group, itertools.count())) % count
+
+
+def in_turn(context: Context, sessions: GroupSessions, groups: Collection[str]) -> dict[str, str]:
+    """The nodes that are next at a large query, by group; none where that is the primary."""
+    chosen, cluster = {}, context.gateway.cluster
+    for group in groups:
+        nodes = sessions.replicas(group)
+        # This node has the answer to merge besides: it gets every other turn of its own.
+        turns = [*nodes, *(node for node in nodes if cluster is None or node != cluster.node)]
+        if turns and (node := turns[context.gateway.shared(ReadTurns).next(group, len(turns))]) != nodes[0]:
+            chosen[group] = node
+    return chosen
+
+
+def nearest(context: Context, sessions: GroupSessions, group: str) -> str | None:
+    """The node at which the session reads a group as it is there; None if that has none."""
+    nodes, cluster = sorted(sessions.replicas(group)), context.gateway.cluster
+    if cluster is not None and cluster.node in nodes:
+        return cluster.node
+    session = context.connections.transactions.session
+    return nodes[zlib.crc32(session.encode()) % len(nodes)] if nodes else None
+
+
+def read_alone(
+    context: Context, sessions: GroupSessions, group: str, read: Callable[[GroupSessions], Found]
+) -> Found | None:
+    """What `read` returns at a node that need not be up to date; None if the primary is to. Raises errors.Error."""
+    level = context.reads.consistency
+    if level is Consistency.STRONG or (node := nearest(context, sessions, group)) is None:
+        return None
+    if level is not Consistency.WEAK and sessions.used_last.get(group, node) != node:
+        level = Consistency.STRONG  # Once: that includes all that the session has seen elsewhere.
+    there = _at(context, sessions, node, level)
+    try:
+        found = read(there)
+    except Error as error:
+        if not _cannot_read(error):
+            raise
+        there.roll_back([group])
+        return None
+    if level is not Consistency.WEAK:
+        sessions.used_last[group] = node
+    return found
+
+
+def begin_at(sessions: GroupSessions, group: str, there: GroupSessions) -> GroupSessions:
+    """Have other sessions read a group in the place of these, as it is at their node now. Raises errors.Error."""
+    there.begin(group, "ISOLATION LEVEL REPEATABLE READ")
+    there.execute(group, "HOLD SNAPSHOT").close()
+    sessions.read_by[group] = there
+    return there
+
+
+def catch_up(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
+    """Have a node show what the group's primary shows now; whether it can. Raises errors.Error."""
+    there = _at(context, sessions, node, Consistency.STRONG)
+    return _tried(sessions, group, there, lambda: there.execute(group, _WAITS).close())
+
+
+def follow(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
+    """Have a node read a group for these sessions, as its primary shows it now; whether it can. Raises errors.Error."""
+    there = _at(context, sessions, node, Consistency.STRONG)
+    return _tried(sessions, group, there, partial(begin_at, sessions, group, there))
+
+
+def _tried(sessions: GroupSessions, group: str, there: GroupSessions, ask: Callable[[], object]) -> bool:
+    """Whether a node has done what it was asked for. If not, the primary reads."""
+    try:
+        ask()
+    except Error as error:
+        if not _cannot_read(error):
+            raise
+        sessions.read_by.pop(group, None)
+        there.roll_back([group])
+        return False
+    return True
+
+
+def _cannot_read(error: Error) -> bool:
+    """Whether a node is lost or behind, if only since its disk is full."""
+    return is_loss(error) or error.sqlstate == "53100"
+
+
+def _at(context: Context, sessions: GroupSessions, node: str, level: Consistency) -> GroupSessions:
+    there = sessions.at(node)
+    staleness = f"{round(context.reads.max_staleness_s * 1000)}ms"
+    for name, value in (("consistency", level.value), ("max_staleness", staleness)):
+        there.own_settings[name] = (f"SET {name} = {quote_string(value)}", None)
+    return there

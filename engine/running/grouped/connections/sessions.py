@@ -1,0 +1,344 @@
+"""The sessions that a session has on the databases of groups, and what of its transaction is there.
+
+Promises: a session there is opened when it is first needed, for the same client, with the settings of this one. It is
+at the group's primary, or refuses what is sent there; only those of `GroupSessions.at` are at other nodes.
+Leaves to others: what is sent there, and the commit of what several groups have changed (`transactions/committing.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, cast
+
+from ....errors import Error, NotSupportedError, OperationalError, SerializationError
+from ....groups.steps import HOME
+from ....results.result import Result
+from ....storage import interruption
+from ....storage.rows import HANDED_IN
+from ....types import Parameters, quote_identifier
+from ... import fencing
+from ...forwarding.at_primary import labelled, unknown_outcome
+from ...forwarding.repeated_settings import Setting, settings, statement
+from ...holding import is_refusal
+from ...reading.forms import KnownForms
+from .home import open_beside
+from .outdated import ConfirmedVersions, PlannedTables, confirm
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from ....gateway.cluster import PrimarySession
+    from ....gateway.groups import Groups, GroupSession
+    from ....results.opening import WantsArrow
+    from ...context import Context
+
+_UNKNOWN: Setting = ("", None)
+_PAUSE_S = 0.02
+_TIMEOUT_S = 10.0
+"""How long a statement waits for a group that cannot be reached, as in a failover."""
+
+
+class GroupSessions:
+    """Those of one session. Used by its thread, and by those that read for it, one for each group.
+
+    changed: the groups in which the open transaction has changed something. still: those in which it holds a
+    snapshot for a query. read_by: by group, the sessions that read it in the place of these until `roll_back`.
+    used_last: by group, the node at which the session has; None for the primary. own_settings: beside the session's.
+    planned: the tables of the statement that runs.
+    """
+
+    def __init__(
+        self, context: Context, groups: Groups, lender: GroupSessions | None = None, node: str | None = None
+    ) -> None:
+        self._context = context
+        self._groups = groups
+        self._node = node
+        self._at: dict[str, GroupSessions] = {}
+        self.read_by: dict[str, GroupSessions] = {}
+        self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
+        self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
+        self.forms = KnownForms()
+        self.own_settings: dict[str, Setting] = {}
+        self._sessions: dict[str, PrimarySession] = {}
+        self._told: dict[str, dict[str, Setting]] = {}
+        self._told_within: set[str] = set()
+        """The groups that have got their version in the open transaction, whose end may take it back."""
+        self._begun: set[str] = set()
+        self.changed: set[str] = set()
+        self.still: set[str] = set()
+        self._is_closed = False
+        self._left: dict[str, list[str]] = {}
+        """Temporary tables that are to go when the transaction has ended."""
+        self._spare: list[GroupSessions] = []
+        """For results that are still read while the next statement runs."""
+
+    @property
+    def begun(self) -> frozenset[str]:
+        """The groups in which a transaction is open."""
+        return frozenset(self._begun)
+
+    def open(self, group: str) -> PrimarySession:
+        """The session on a group's database, with the settings of this one. Raises errors.Error."""
+        ends_s = time.monotonic() + _TIMEOUT_S
+        while True:
+            session = self._connected(group)
+            try:
+                if group != HOME:  # It reads no tables, and needs no settings.
+                    self._tell(group, session)
+            except OperationalError as error:
+                if not (is_refusal(error) or session.closed) or self._node or time.monotonic() > ends_s:
+                    raise
+                self._give_way(session)
+            else:
+                return session
+
+    def _give_way(self, session: PrimarySession) -> None:
+        """Its node is the primary no more. If it was in a transaction, `open` tells that this is lost."""
+        session.close()
+        interruption.check()
+        time.sleep(_PAUSE_S)
+
+    def _connected(self, group: str) -> PrimarySession:
+        session = self._sessions.get(group)
+        if session is not None and session.closed:
+            if group in self._begun:
+                raise _lost(
+                    group
+                )  # Each time, until it is ended: somebody may have passed over the first error.
+            session = None
+        if group == HOME:
+            session = self._sessions[group] = session or open_beside(self._context, _TIMEOUT_S)
+            return session
+        if session is None:
+            client = labelled(self._context, self._context.client)
+            session = self._sessions[group] = (
+                self._groups.open_session(group, client, _TIMEOUT_S)
+                if self._node is None
+                else self._groups.open_reader(group, self._node, client)
+            )
+            self._told[group] = {}
+        return session
+
+    def _tell(self, group: str, session: PrimarySession) -> None:
+        if self._node is None:
+            self.used_last[group] = None
+        told = self._told[group]
+        for name, setting in (settings(self._context) | self.own_settings).items():
+            if told.get(name) != setting:
+                session.execute(statement(self._context, name, setting)).close()
+                told[name] = setting
+        if self._node is None and (self.planned.tables or fencing.SETTING in told):
+            self._tell_version(group, session)
+        self._context.connections.on_interrupt.add(self.stop)
+
+    def _tell_version(self, group: str, session: PrimarySession) -> None:
+        """Have a group refuse what this node may have planned by old definitions. Raises errors.Error."""
+        version = self._context.gateway.shared(ConfirmedVersions).get(group, 0)
+        setting, told = (f"SET {fencing.SETTING} = {version}", None), self._told[group]
+        if told.get(fencing.SETTING) != setting:
+            self.planned.check()  # The node may have caught up since the statement was planned.
+            session.execute(setting[0]).close()
+            told[fencing.SETTING] = setting
+            if group in self._begun:
+                self._told_within.add(group)
+
+    def exchanging(self, group: str) -> GroupSession:
+        """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
+        return cast("GroupSession", self.reader(group).open(group))
+
+    def reader(self, group: str) -> GroupSessions:
+        """Those that read a group."""
+        return self.read_by.get(group, self)
+
+    def replicas(self, group: str) -> Sequence[str]:
+        """The nodes at which a group can be read now, its primary first."""
+        return self._groups.replicas(group)
+
+    def at(self, node: str) -> GroupSessions:
+        """Others, at one of these nodes, for reads. They wait for no failover, and end with these."""
+        if node not in self._at:
+            self._at[node] = GroupSessions(self._context, self._groups, self, node)
+        return self._at[node]
+
+    def begin(self, group: str, modes: str) -> None:
+        """Begin a transaction there, unless one is open. modes: as behind BEGIN. Raises errors.Error."""
+        if group not in self._begun:
+            self.execute(group, f"BEGIN {modes}", is_harmless=True).close()
+            self._begun.add(group)
+
+    def lend(self) -> GroupSessions:
+        """Others for one result alone, until `give_back`."""
+        return self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
+
+    def give_back(self, lent: GroupSessions) -> None:
+        """The result has ended, perhaps when nobody wanted it any more."""
+        lent.roll_back()
+        if self._spare or self._is_closed:
+            lent.close()
+        else:
+            self._spare.append(lent)
+
+    def execute(
+        self,
+        group: str,
+        sql: str,
+        parameters: Parameters = None,
+        *,
+        arrow: WantsArrow | None = None,
+        is_harmless: bool = False,
+    ) -> Result:
+        """Run a statement at the group's primary, if need be at the next one. Raises errors.Error.
+
+        is_harmless: whether it may be sent again when nobody knows what became of it.
+        """
+        if self._node is not None:
+            return self.open(group).execute(sql, parameters, arrow=arrow)
+        ends_s = time.monotonic() + _TIMEOUT_S
+        while True:
+            session = self.open(group)
+            try:
+                return session.execute(sql, parameters, arrow=arrow)
+            except OperationalError as error:
+                if (version := fencing.version_told(error)) is not None:
+                    confirm(self._context, group, version)
+                    self._told[group][fencing.SETTING] = _UNKNOWN
+                    if time.monotonic() < ends_s:
+                        continue
+                was_lost = session.closed and not error.outcome_known
+                if was_lost and group in self._begun:
+                    raise _lost(group) from None
+                if was_lost and not is_harmless:
+                    raise unknown_outcome(error, "40003") from None
+                if not (is_refusal(error) or was_lost) or HANDED_IN in sql or time.monotonic() > ends_s:
+                    raise
+            self._give_way(session)
+
+    def end(self, group: str, sql: str) -> None:
+        """End the transaction there by this statement. Raises errors.Error; it is over in any case."""
+        self._begun.discard(group)
+        self.changed.discard(group)
+        self.still.discard(group)
+        if group in self._told_within:
+            self._told_within.discard(group)
+            self._told[group][fencing.SETTING] = _UNKNOWN
+        session = self._sessions[group]
+        if session.closed:
+            self._left.pop(group, None)
+            raise _lost(group)
+        try:
+            result = session.execute(sql)
+            result.close()
+        except BaseException as error:
+            if session.in_transaction:  # It was stopped before it had an effect.
+                session.close()
+            if is_refusal(error):
+                raise _lost(group) from None
+            if isinstance(error, Error) and error.sqlstate == "08006":
+                raise unknown_outcome(error, "08007") from None
+            raise
+        self._drop(group, self._left.pop(group, ()))
+        if (
+            result.tag == "ROLLBACK" != sql
+        ):  # So ends one that has failed, by COMMIT and PREPARE TRANSACTION, too.
+            raise OperationalError(
+                f"the transaction has failed in group {quote_identifier(group)}, and was rolled back",
+                sqlstate="40000",
+                hint="Run it again from its beginning.",
+            )
+
+    def roll_back(self, groups: Iterable[str] | None = None) -> None:
+        """Undo the transaction in these groups, or for None in all. One that cannot be reached does so by itself."""
+        for group in self.begun if groups is None else self.begun.intersection(groups):
+            with suppress(Error):
+                self.end(group, "ROLLBACK")
+        if groups is None:
+            self.read_by.clear()
+            for there in self._at.values():
+                there.roll_back()
+
+    def drop(self, group: str, table: str) -> None:
+        """Take a temporary table away for good: the end of an open transaction might bring it back. Never raises."""
+        if group in self._begun:
+            self._left.setdefault(group, []).append(table)
+            with suppress(Error):  # One that has failed takes nothing but its end.
+                self.execute(group, f"DROP TABLE IF EXISTS {table}").close()
+        elif group in self._sessions:
+            self._drop(group, [table])
+
+    def _drop(self, group: str, tables: Sequence[str]) -> None:
+        session = self._sessions[group]
+        try:
+            for table in tables:
+                session.execute(f"DROP TABLE IF EXISTS {table}").close()
+        except Error:
+            session.close()  # And they are gone with it.
+
+    def hold(self, group: str, duration_ms: int) -> Sequence[str]:
+        """Begin a transaction there that sees what is there now, and have commits wait for so long.
+
+        It takes the place of an open one. Gives the names of what is prepared there. Raises errors.Error.
+        """
+        self.roll_back([group])
+        held = self.execute(
+            group, f"HOLD COMMITS FOR {duration_ms} MILLISECONDS", is_harmless=True
+        ).fetchall()
+        self._begun.add(group)
+        return [str(row[0]) for row in held]
+
+    def let_go(self, group: str) -> bool:
+        """Let commits there go on. Whether none has begun since `hold`. Raises errors.Error."""
+        return bool(self.execute(group, "HOLD COMMITS FOR 0 MILLISECONDS").fetchall()[0][0])
+
+    def stop(self) -> None:
+        """Stop what runs there. Any thread may call it."""
+        for session in list(self._sessions.values()):
+            with suppress(Error):
+                session.cancel()
+
+    def give_up(self) -> None:
+        """The transaction was ended from outside, while no statement ran: so it is in the groups, with its locks."""
+        for group in self.begun:
+            self._sessions[group].close()
+
+    def close(self) -> None:
+        """End all of them, with what they have open."""
+        self._is_closed = True
+        for other in (*self._spare, *self._at.values()):
+            other.close()
+        self._spare.clear()
+        for session in self._sessions.values():
+            session.close()
+        self._sessions.clear()
+        self._begun.clear()
+        self.changed.clear()
+        self.still.clear()
+
+
+def is_loss(error: Error) -> bool:
+    """Whether an error says that a node was lost, has stopped, or cannot serve now: another one might."""
+    return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
+
+
+def _lost(group: str) -> SerializationError:
+    return SerializationError(
+        f"the transaction was lost in group {quote_identifier(group)}, whose primary has changed",
+        hint="Nothing of it was committed. Run it again from its beginning.",
+    )
+
+
+def groups_of(context: Context) -> list[str]:
+    """The groups that have rows of some table, in one order."""
+    return sorted({group for one in context.gateway.catalog.grouped.values() for group in one.groups})
+
+
+def sessions_of(context: Context) -> GroupSessions:
+    """The session's sessions in groups. Raises NotSupportedError where there are no groups."""
+    if context.group_sessions is None:
+        if context.gateway.groups is None:
+            raise NotSupportedError(
+                "this database has no groups of nodes", hint="CREATE REPLICATION GROUP makes one."
+            )
+        context.group_sessions = GroupSessions(context, context.gateway.groups)
+    return context.group_sessions

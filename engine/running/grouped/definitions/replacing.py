@@ -1,0 +1,52 @@
+"""A table over groups takes the place of another one over groups.
+
+The groups have made and filled it under a name of its own (`aside_name`). Then the catalog names it in the place of the
+old one, with a change that is still to be made: from there on it is decided. Each group drops the old table and renames
+the new one. Who dies meanwhile leaves the note, and whoever comes next goes on, as with any change (`altering.py`).
+Promises: statements wait until all groups have the new table by its name.
+Leaves to others: making and filling it (`tables.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ....catalog.model import GroupedChange, GroupedTable, Table
+from ....errors import Error, OperationalError
+from ....types import quote_identifier
+from ...defining.over_groups import aside_name
+from ..connections.sessions import GroupSessions
+from .showing import made_by
+
+if TYPE_CHECKING:
+    from ....gateway.gateway import Gateway
+
+
+def renaming(table: Table) -> GroupedChange:
+    """The change that gives a replacement its name."""
+    aside = ".".join(map(quote_identifier, (table.schema, aside_name(table))))
+    return GroupedChange(f"ALTER TABLE {aside} RENAME TO {quote_identifier(table.name)}")
+
+
+def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> None:
+    """Have all groups that have not yet make that change. The caller holds the write lock. Raises errors.Error."""
+    table = one.table
+    target = ".".join(map(quote_identifier, (table.schema, table.name)))
+    sessions.planned.forget()  # The statement may have read the table that it replaces.
+    try:
+        for group in sorted(set(one.groups)):
+            if made_by(sessions, group, replace(table, name=aside_name(table))):
+                sessions.execute(group, f"DROP TABLE IF EXISTS {target}").close()
+                sessions.execute(group, renaming(table).sql).close()
+        after = replace(one, made_by=made_by(sessions, one.groups[0], table), change=None)
+        gateway.catalogs.publish(gateway.catalog.with_grouped(after))
+    except Error as error:
+        raise OperationalError(
+            f'"{table.name}" is replaced, and not all groups have put the new table in its place yet',
+            sqlstate="40003",
+            detail=error.message,
+            hint="It is finished as soon as they can be reached. Until then statements about the table wait.",
+            outcome_known=False,
+        ) from None
+    gateway.views.show_over_groups([after])

@@ -1,0 +1,290 @@
+"""CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2), and DROP TABLE: a table whose shards are groups.
+
+Each group gets a table of that name, sharded there by the same key over the shards of the group.
+What a group may have while the catalog does not name it is noted before it is made, and before it is dropped
+(`Catalog.strays`). Where that is left, since somebody died in between, `sweep` drops it. So the rows of a query need
+no transaction: each group commits its own, in a table that nobody sees.
+Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
+stays as it is.
+Leaves to others: which groups those are (`placing.py`), columns, keys and the strategy (`defining/shape.py`), a
+query that reads tables over groups (`changes/feeding.py`), taking the name of one (`replacing.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from math import ceil
+from typing import TYPE_CHECKING
+
+from ....catalog.model import GroupedTable, Stray, Table, TableState
+from ....errors import Error, NotSupportedError, ProgrammingError
+from ....gateway.composed import at_position, numbered_from, shown_as
+from ....results.result import Result
+from ....sharding import Strategy
+from ....sql.clauses import CreateTable, parse_create_table
+from ....sql.declared_types import as_duckdb
+from ....sql.fingerprint import number_parameters
+from ....sql.lexer import significant
+from ....sql.sequences import in_groups
+from ....sql.several import dropped_names
+from ....sql.statement import Statement
+from ....storage import interruption
+from ....system_tables.filling import fill_system_tables
+from ....types import Parameters, quote_identifier
+from ...changing.unsteady import unsteady_call
+from ...context import Context
+from ...defining.definitions import define
+from ...defining.foreign_keys import check_is_not_parent
+from ...defining.over_groups import aside_name, given_up, is_wanted
+from ...defining.shape import column_list, shape_of, strategy_of
+from ...defining.tables import created
+from ...defining.tables import sweep as sweep_shards
+from ..changes.changing import Done
+from ..changes.loading import GroupLoad, load
+from ..connections.asking import DECISIONS
+from ..connections.sessions import GroupSessions, sessions_of
+from ..names.naming import find
+from ..names.own_types import written_out
+from .placing import groups_for
+from .replacing import finish_replacement, renaming
+from .showing import made_by
+
+if TYPE_CHECKING:
+    from ....gateway.gateway import Gateway
+
+_PARTS = 64
+"""Of all hashes, each group gets so many parts that lie between those of others. With one part, all its rows would have
+hashes that its own sharding puts on one shard."""
+
+
+def create(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a CREATE TABLE in a database that has groups, whether it is over them or not. Raises errors.Error."""
+    sql, gateway = statement.text, context.gateway
+    with numbered_from(sql):
+        text, _ = as_duckdb(number_parameters(sql))
+        made = parse_create_table(text)
+        if gateway.is_elsewhere(made.name):
+            groups: tuple[str, ...] = ()
+        elif made.temporary or is_wanted(gateway, made):
+            groups = groups_for(context, made)
+        else:
+            return created(None)
+        if groups:
+            made = replace(made, clause=replace(made.clause, groups=groups))
+            _check(made)
+            fill_system_tables(gateway, sql)
+            with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+                # Another session may have taken the name while this one waited.
+                return created(_create(context, made, parameters) if is_wanted(gateway, made) else None)
+    strays = gateway.catalog.strays
+    result = define(context, statement, parameters)
+    if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
+        with gateway.write_lock:
+            sweep(gateway, sessions_of(context))
+    return result
+
+
+def _check(made: CreateTable) -> None:
+    groups, position = made.clause.groups, made.clause.position
+    if len(set(groups)) < len(groups):
+        raise ProgrammingError("a group is named twice", sqlstate="42701", position=position)
+    if made.clause.shards is not None and made.clause.shards < len(groups):
+        raise ProgrammingError(
+            f"SHARDS {made.clause.shards} are too few for {len(groups)} groups: each has one at least",
+            sqlstate="42P17",
+            position=position,
+        )
+    if made.temporary:
+        raise NotSupportedError(
+            "a temporary table cannot be over groups", hint="Leave TEMPORARY out.", position=position
+        )
+
+
+def _check_copies(made: CreateTable) -> None:
+    """Each group works out the defaults of its copy."""
+    call = unsteady_call(significant(made.columns_sql))
+    if call is not None:
+        raise NotSupportedError(
+            f"{call.text} would give each group's copy of the table another value",
+            hint="Leave that out, and give the value in each INSERT.",
+        )
+
+
+def _create(context: Context, made: CreateTable, parameters: Parameters) -> int | None:
+    """Make the table, and fill it if there is a query: the number of rows then."""
+    gateway, groups = context.gateway, made.clause.groups
+    schema, name = gateway.schema_and_name(made.name)
+    if (here := gateway.catalog.table(schema, name)) is not None:
+        check_is_not_parent(gateway, [here])
+    shape = shape_of(gateway, context.connections, made, parameters)
+    shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
+    made = replace(made, clause=replace(made.clause, shards=_count(made, has_key=bool(shape.primary_key))))
+    strategy = strategy_of(gateway, context.connections.gateway, made, shape)
+    if strategy.kind == "reference":
+        _check_copies(made)
+    elif strategy.shard_count < len(groups):
+        raise ProgrammingError(
+            f"the clause makes {strategy.shard_count} shards, too few for {len(groups)} groups",
+            sqlstate="42P17",
+            position=made.clause.position,
+        )
+    table = Table(
+        schema,
+        name,
+        shape.columns,
+        shape.primary_key,
+        strategy,
+        (),
+        TableState.READY,
+        gateway.catalog.version + 1,
+    )
+    places = groups
+    if strategy.kind != "reference":
+        places = tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
+    columns = made.columns_sql if made.query is None else column_list(shape.columns, shape.collations)
+    definition = f"{in_groups(written_out(gateway, columns, is_columns=True))} {_within(strategy, shards)}"
+    return _build(context, GroupedTable(table, places), definition, made, parameters)
+
+
+def _build(
+    context: Context, one: GroupedTable, definition: str, made: CreateTable, parameters: Parameters
+) -> int | None:
+    """Have the groups make and fill a table, then the catalog name it. definition: what follows its name there."""
+    gateway, sessions, table = context.gateway, sessions_of(context), one.table
+    replaces = table.key in gateway.catalog.grouped
+    there = replace(table, name=aside_name(table)) if replaces else table
+    new = {Stray(group, there.schema, there.name) for group in one.groups}
+    gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
+    try:
+        with shown_as(there.name, table.name):
+            for group in made.clause.groups:
+                _make_in(sessions, group, there, definition)
+            count = _fill(context, replace(one, table=there), made, parameters)
+        if replaces:
+            one = replace(one, change=renaming(table))
+        else:
+            one = replace(one, made_by=made_by(sessions, one.groups[0], table))
+    except Error:
+        with interruption.undisturbed():
+            sweep(gateway, sessions)
+        raise
+    # Nothing is swept if this fails: the catalog may have been saved all the same.
+    _name(gateway, sessions, one, new)
+    return count
+
+
+def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str) -> None:
+    target = ".".join(map(quote_identifier, (table.schema, table.name)))
+    for sql in (
+        DECISIONS,
+        f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}",
+        f"DROP TABLE IF EXISTS {target}",  # A DROP may have missed this group.
+        f"CREATE TABLE {target} {definition}",
+    ):
+        sessions.execute(group, sql).close()
+
+
+def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Parameters) -> int | None:
+    """Deal the rows of the query out; how many. None if there is no query."""
+    if made.query is None:
+        return None
+    if not made.with_data:
+        return 0
+    interruption.go_on()
+    names = [quote_identifier(column.name) for column in one.table.columns]
+    casts = (
+        f"CAST({name} AS {column.type}) AS {name}"
+        for name, column in zip(names, one.table.columns, strict=True)
+    )
+    query = f"SELECT {', '.join(casts)} FROM ({made.query}\n) AS source({', '.join(names)})"
+    job = GroupLoad(one, one.table.columns, query, parameters, is_here=True)
+    done = Done(one.table.is_reference)
+    with at_position(None):
+        for result in load(context, sessions_of(context), job, lambda _: None):
+            done.add(result)
+    if context.gateway.sequences.may_draw(made.query):
+        context.gateway.sequences.settle()  # Before the values are out.
+    return done.count
+
+
+def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: set[Stray]) -> None:
+    """Have the catalog name a table that its groups have as `made`, in the place of any other of that name."""
+    catalog, table = gateway.catalog, one.table
+    here, over_groups = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
+    if here is not None:
+        catalog = catalog.with_table(replace(here, state=TableState.DROPPING))
+    if over_groups is not None:
+        catalog = given_up(catalog, over_groups)
+    left = {
+        stray
+        for stray in catalog.strays - made
+        if stray.group not in one.groups or (stray.schema.lower(), stray.name.lower()) != table.key
+    }
+    gateway.catalogs.publish(catalog.with_grouped(one).with_strays(left))
+    if here is not None:
+        gateway.views.hide(here)
+    gateway.views.show_over_groups([one])
+    if here is not None:
+        sweep_shards(gateway, [here])
+    if over_groups is not None:
+        finish_replacement(gateway, sessions, one)
+        sweep(gateway, sessions)
+
+
+def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) -> Result:
+    """DROP TABLE, which may name others as well, and what DROP SCHEMA takes along. Raises errors.Error."""
+    if statement.object_kind == "TABLE":
+        others = [name for name in dropped_names(statement.text) or () if find(context, name) is None]
+        if others:  # They go first, since there may be none of that name.
+            listed = ", ".join(".".join(map(quote_identifier, name)) for name in others)
+            context.run(f"DROP TABLE {'IF EXISTS ' if statement.if_exists else ''}{listed}").close()
+    gateway, sessions = context.gateway, sessions_of(context)
+    with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+        for group in sorted({group for one in found for group in one.groups}):
+            sessions.open(group)  # Nothing is dropped while one of them cannot be reached.
+        catalog = gateway.catalog
+        for one in found:
+            catalog = given_up(catalog, catalog.grouped.get(one.table.key, one))
+        gateway.catalogs.publish(catalog)
+        for one in found:
+            gateway.views.hide_over_groups(one)
+        sweep(gateway, sessions)
+    return Result((), f"DROP {statement.object_kind}")
+
+
+def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
+    """Have groups drop what the catalog does not name. What cannot be reached does so another time."""
+    sessions.planned.forget()  # The statement may have read what it drops.
+    left = set(gateway.catalog.strays)
+    for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
+        target = ".".join(map(quote_identifier, (stray.schema, stray.name)))
+        try:
+            sessions.execute(stray.group, f"DROP TABLE IF EXISTS {target}").close()
+        except Error as error:
+            if error.sqlstate != "42704":  # The group itself is gone.
+                continue
+        left.discard(stray)
+    if left != gateway.catalog.strays:
+        with suppress(Error):
+            gateway.catalogs.publish(gateway.catalog.with_strays(left))
+
+
+def _count(made: CreateTable, *, has_key: bool) -> int | None:
+    """How many parts the rows fall into; None where bounds, entries or another table say it."""
+    kind, count = made.clause.kind, len(made.clause.groups)
+    if kind in ("range", "directory", "reference") or made.clause.colocate_with is not None:
+        return None
+    is_hashed = kind in ("hash", "consistent hash") or (kind is None and has_key)
+    return count * _PARTS if is_hashed else count
+
+
+def _within(strategy: Strategy, shards: int | None) -> str:
+    """How a group shards its part. shards: so many; None for the default."""
+    count = "" if shards is None else f" SHARDS {shards}"
+    if strategy.kind == "reference":
+        return "REFERENCE"
+    if not strategy.key:
+        return f"SHARD BY EVENLY{count}"
+    return f"SHARD BY HASH ({', '.join(quote_identifier(column.name) for column in strategy.key)}){count}"

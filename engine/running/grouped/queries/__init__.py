@@ -1,0 +1,1 @@
+"""Queries over groups: their plans, and the rows that these move."""

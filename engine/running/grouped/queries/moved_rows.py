@@ -1,0 +1,153 @@
+"""Rows that a query moves to groups, each as a temporary table of the session there that reads them.
+
+The groups that have them keep them, dealt into parts, and those that need them fetch their parts from there. Only the
+rows of this database's own tables pass through this process.
+Promises: they go as fast as a group can keep them, a batch at a time. None are left behind when `drop` was called.
+Leaves to others: which rows move, and where to (`planner/moving.py`), keeping them (`offering.py`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from ....gateway.connections.transport import arrived, leaving
+from ....sql.parameters import parameters_in
+from ....storage import duck, interruption
+from ....storage.rows import HANDED_IN, parts, without_views
+from ....types import Column, Parameters, quote_identifier
+from ...changing.staged import arrow_moves
+from ...reading.forms import form_of
+from ..connections.at_once import at_once
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ....catalog.model import Table
+    from ....gateway.groups import Offer
+    from ....planner.plan import Fragment, Move
+    from ...context import Context
+    from ..connections.sessions import GroupSessions
+    from .planning import GroupPlan
+
+_BATCH_ROWS = 32_768
+_DESTINATION = "__duckraft_destination"
+
+
+class MovedRows:
+    """Those of one query, whose groups these sessions read."""
+
+    def __init__(
+        self, context: Context, sessions: GroupSessions, planned: GroupPlan, parameters: Parameters
+    ) -> None:
+        self._context = context
+        self._sessions = sessions
+        self._planned = planned
+        self._parameters = parameters
+        self._forms = planned.forms
+        self._tables: dict[str, str] = {}
+        """What the rows of a move are called in each group that has them, by its name."""
+        self._left: list[tuple[str, str]] = []
+
+    def text(self, fragment: Fragment) -> str:
+        """What a group runs for a fragment, once it was brought what that needs."""
+        return fragment.sql(_name, lambda move: self._tables[move.name])
+
+    def bring(self, fragment: Fragment) -> None:
+        """Bring the groups of a fragment all that it needs of others. Raises errors.Error."""
+        for move in fragment.moves():
+            self.bring(move.source)
+            interruption.check()
+            columns = self._columns(move.source)
+            # The same for equal moves, so that groups know the texts and have their plans.
+            form = hashlib.blake2b(repr(columns).encode(), digest_size=8).hexdigest()
+            table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {form}')}"
+            readers = {shard: self._planned.group_of(fragment.place(shard)) for shard in fragment.shards}
+            self._left += [(group, table) for group in readers.values()]
+            sources = sorted({self._planned.group_of(move.source.place(one)) for one in move.source.shards})
+            making = (
+                f"CREATE OR REPLACE TEMP TABLE {table} AS"
+                f" SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
+            )
+            if sources == [""]:
+                self._send(move, columns, making, readers)
+            else:
+                self._pass(move, columns, making, readers, sources)
+
+    def drop(self) -> None:
+        """Take them away. Never raises."""
+        while self._left:
+            group, table = self._left.pop()
+            self._sessions.reader(group).drop(group, table)
+
+    def _columns(self, fragment: Fragment) -> Sequence[Column]:
+        if fragment.name not in self._forms:
+            with self._context.connections.reader(None) as connection:
+                self._forms[fragment.name] = form_of(
+                    fragment, connection, stand_in(fragment), self._parameters
+                )
+        return self._forms[fragment.name].columns
+
+    def _pass(
+        self,
+        move: Move,
+        columns: Sequence[Column],
+        making: str,
+        readers: dict[int, str],
+        sources: Sequence[str],
+    ) -> None:
+        """From groups to groups. making: the statement that keeps the rows. readers: by the shards that they read."""
+        sql = self._leaving(move, columns)
+        is_dealt = move.number_sql is not None and arrow_moves(columns)
+        # Rows of which Arrow cannot pick some go to all, and DuckDB picks.
+        is_picked = move.number_sql is not None and not is_dealt
+
+        def offer(group: str) -> Offer:
+            session = self._sessions.exchanging(group)
+            return session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)
+
+        offers = at_once(offer, sources)
+
+        def take(shard: int) -> None:
+            picking = f" WHERE {_DESTINATION} = {shard}" if is_picked else ""
+            self._sessions.exchanging(readers[shard]).take(making + picking, offers, shard if is_dealt else 0)
+
+        at_once(take, list(readers))
+
+    def _send(self, move: Move, columns: Sequence[Column], making: str, readers: dict[int, str]) -> None:
+        """From the tables of this database, as the session's connection sees them."""
+        for shard, group in readers.items():
+            sql = self._leaving(move, columns)
+            if move.number_sql is not None:
+                sql = f"SELECT * EXCLUDE ({_DESTINATION}) FROM ({sql}) WHERE {_DESTINATION} = {shard}"
+            session = self._sessions.exchanging(group)
+            session.hand_in(None)
+            for batch in self._batches(sql):
+                for part in parts(without_views(batch)):
+                    session.hand_in(part)
+            self._sessions.reader(group).execute(group, making).close()
+
+    def _batches(self, sql: str) -> Iterator[pa.RecordBatch]:
+        """One at least: there is a table even if there are no rows."""
+        import pyarrow as pa
+
+        connection, parameters = self._context.connections.gateway, parameters_in(sql, self._parameters)
+        none = pa.RecordBatch.from_pylist([], duck.arrow_schema(connection, sql, parameters))
+        return chain([none], duck.arrow_stream(connection, sql, parameters, _BATCH_ROWS))
+
+    def _leaving(self, move: Move, columns: Sequence[Column]) -> str:
+        """The query of the rows as they travel, with their destination behind them if each has its own."""
+        number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
+        return f"SELECT {leaving(columns)}{number} FROM ({self.text(move.source)})"
+
+
+def stand_in(fragment: Fragment) -> str:
+    """A text that has the columns of a fragment in this process, and its rows if those are here."""
+    return fragment.sql(_name, lambda move: f"({stand_in(move.source)})")
+
+
+def _name(table: Table) -> str:
+    """What a user of a group's database calls a table: a group plans as well as any database, if it knows the names."""
+    return f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"

@@ -1,0 +1,253 @@
+"""Queries over tables whose shards are groups: each group answers its part of a plan, this process merges.
+
+What else a query reads is read here: tables of this database go to the groups where that moves less, all others meet
+the rows of the groups here.
+Promises: outside of transactions, a node that is lost before there are rows to give fails no query.
+Leaves to others: plans (`planning.py`), which moment the groups show (`transactions/moments.py`), what is seen here
+(`transactions/beside.py`), bringing the parts together (`reading/streamed.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Generator, Sequence
+from contextlib import closing
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ....errors import DataError, Error, OperationalError, ProgrammingError
+from ....planner.spreading import bytes_read
+from ....planner.tier import Tier
+from ....results.opening import exactly
+from ....results.result import Result
+from ....storage import duck, interruption
+from ....storage.rows import HANDED_IN
+from ....system_tables.filling import fill_system_tables
+from ....types import Parameters
+from ...context import Context
+from ...explaining import check_binds
+from ...holding import is_refusal
+from ...reading import streamed
+from ..connections import replicas
+from ..connections.sessions import GroupSessions, is_loss
+from ..transactions import moments
+from ..transactions.beside import read_beside
+from .moved_rows import MovedRows, stand_in
+from .planning import GroupPlan, known_group, plan_over
+from .statistics import GroupStatistics
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ....catalog.model import GroupedTable
+    from ....gateway.connections import SessionConnections
+    from ....planner.plan import Fragment
+
+_LOST = "a node was lost that read for this query"
+_TRIES = 4
+_WAITED_S = 2.0
+"""Who is refused after so long has waited for a group's new primary already."""
+
+
+class GroupReads:
+    """As `reading/spread.py` has it: who reads what of one plan.
+
+    lender: who gets the sessions back when nothing more is read; None if they are in the user's transaction.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        sessions: GroupSessions,
+        planned: GroupPlan,
+        parameters: Parameters,
+        lender: GroupSessions | None,
+    ) -> None:
+        self._sessions = sessions
+        self._planned = planned
+        self._lender = lender
+        self._is_in_transaction = lender is None
+        self._moved = MovedRows(context, sessions, planned, parameters)
+
+    def look(
+        self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
+    ) -> dict[int, duck.Connection]:
+        """No connection has a snapshot: the groups have theirs, and any knows the columns of the tables."""
+        del connections, numbers, moves
+        return {}
+
+    def text(self, fragment: Fragment, shard: int) -> str:
+        """What a group runs. It has the tables under the names that users give them."""
+        del shard
+        return self._moved.text(fragment)
+
+    are_apart = True
+
+    def bring(self, fragment: Fragment) -> None:
+        """Bring the groups of a fragment what it needs of others. Raises errors.Error."""
+        self._moved.bring(fragment)
+
+    def stand_in(self, fragment: Fragment) -> str:
+        """A text that has the columns of a fragment here."""
+        return stand_in(fragment)
+
+    def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
+        """Each group reads once: it has all its parts of a table as one."""
+        return [[shard] for shard in {place(shard): shard for shard in shards}.values()]
+
+    def node_of(self, shard: int) -> str:
+        """The group that reads."""
+        return self._planned.group_of(shard)
+
+    def is_elsewhere(self, shard: int) -> bool:
+        """Whether a group has it."""
+        return shard < len(self._planned.groups)
+
+    def rows(
+        self,
+        shard: int,
+        settings: Sequence[tuple[str, Parameters]],
+        sql: str,
+        parameters: Parameters,
+        here: Callable[[], Generator[pa.RecordBatch]],
+    ) -> Generator[pa.RecordBatch | None]:
+        """The rows of a query in a group. Raises errors.Error."""
+        del settings, here  # The session there has them.
+        group = self.node_of(shard)
+        reader = self._sessions.reader(group)
+        try:
+            with closing(reader.execute(group, sql, parameters, arrow=exactly)) as result:
+                yield from result.batches()
+        except Error as error:
+            raise _as_told(error) from None
+
+    def close(self) -> None:
+        """Nothing more is read. Closing twice is fine."""
+        lender, self._lender = self._lender, None
+        if lender is not None:
+            lender.give_back(self._sessions)  # What was moved there goes with their transactions.
+        elif self._is_in_transaction:
+            self._moved.drop()
+
+
+def run_query(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[GroupedTable],
+    sql: str,
+    parameters: Parameters,
+) -> Result:
+    """Run a query that reads these tables over groups. Raises errors.Error."""
+    if (group := known_group(context, tables, sql, parameters)) is not None:
+        context.execution.tier, context.execution.was_known = Tier.ROUTE, True
+        return _run_in(context, sessions, group, sql, parameters)
+    fill_system_tables(context.gateway, sql)
+    planned = plan_over(context, sessions, tables, sql, parameters)
+    try:
+        return _first_rows(context, sessions, planned, sql, parameters)
+    except (ProgrammingError, DataError) as error:
+        if planned.plan.tier is Tier.ROUTE:
+            raise
+        if context.connections.snapshots.is_held:
+            raise  # The error has ended DuckDB's transaction, in which nothing can be asked any more.
+        check_binds(
+            context, sql, 0, parameters
+        )  # It tells what is wrong, and where, of the text as it was written.
+        if context.connections.transactions.explicit is not None:
+            raise error from None
+        planned = plan_over(context, sessions, tables, sql, parameters, as_written=True)
+        return _first_rows(context, sessions, planned, sql, parameters)
+
+
+def _first_rows(
+    context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
+) -> Result:
+    """Run a query until it has rows to give. If a node is lost before, it begins anew with those that are left."""
+    transaction = context.connections.transactions.explicit
+    is_bound = transaction is not None and (sessions.begun or not transaction.isolation.sees_anew)
+    is_once = is_bound or HANDED_IN in sql or (transaction is not None and planned.reads_here)
+    left = 1 if is_once else _TRIES
+    while True:
+        began_s, left = time.monotonic(), left - 1
+        try:
+            return run_plan(context, sessions, planned, sql, parameters)
+        except Error as error:
+            has_waited = (
+                is_refusal(error) and error.message != _LOST and time.monotonic() - began_s > _WAITED_S
+            )
+            if has_waited or not left or not is_loss(error):
+                raise _as_told(error) from None
+        interruption.check()
+
+
+def _as_told(error: Error) -> Error:
+    """The same, unless the client would take it for the loss of its own connection."""
+    if error.sqlstate not in ("08001", "08006"):
+        return error
+    return OperationalError(
+        _LOST,
+        sqlstate="57P03",
+        detail=error.message,
+        hint="Send the query again: another node of its group will read.",
+        retryable=True,
+    )
+
+
+def run_plan(
+    context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
+) -> Result:
+    """Run a query by its plan. Raises errors.Error."""
+    plan = planned.plan
+    context.execution.plan, context.execution.tier = plan, plan.tier
+    if plan.tier is Tier.ROUTE and plan.shard is not None:
+        return _run_in(context, sessions, planned.group_of(plan.shard), sql, parameters)
+    start = partial(_start, context, sessions, planned, parameters)
+    if planned.reads_here:
+        return read_beside(context, sessions, planned.groups_read(), sql, start)
+    known = GroupStatistics(context.gateway, sessions, planned.groups)
+    is_large = bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES
+    return start(moments.reading(context, sessions, planned.groups_read(), is_large=is_large))
+
+
+def _run_in(
+    context: Context, sessions: GroupSessions, group: str, sql: str, parameters: Parameters
+) -> Result:
+    """Have one group run the user's own text."""
+
+    def run(by: GroupSessions) -> Result:
+        return passed_on(by.execute(group, sql, parameters, is_harmless=True))
+
+    if moments.has_entered(context, sessions, [group]):
+        return run(sessions)
+    return replicas.read_alone(context, sessions, group, run) or run(sessions)
+
+
+def _start(
+    context: Context,
+    sessions: GroupSessions,
+    planned: GroupPlan,
+    parameters: Parameters,
+    read_by: GroupSessions,
+) -> Result:
+    reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
+    try:
+        return streamed.start(
+            context.connections,
+            planned.plan,
+            parameters,
+            context.collations.has,
+            planned.places(),
+            context.wants_arrow,
+            reads,
+            planned.forms,
+        )
+    except BaseException:
+        reads.close()
+        raise
+
+
+def passed_on(result: Result) -> Result:
+    """A result from a group, as one of this session."""
+    if not result.columns:
+        return Result((), result.tag, rowcount=result.rowcount)
+    return Result(result.columns, result.tag, rowcount=result.rowcount, source=result, on_close=result.close)

@@ -1,0 +1,1 @@
+"""Transactions over groups: which moment they see, and how they end."""

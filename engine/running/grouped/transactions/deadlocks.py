@@ -1,0 +1,128 @@
+"""Deadlocks that lead through several groups, or through the database that has the catalog: none sees the whole circle.
+
+Each group tells who waits there for whom. Whoever is behind a session there is told by the name that it gives itself
+(`label`), and only the node that has the youngest of a circle ends it.
+Leaves to others: deadlocks within a group, which it ends itself; calling this now and then (`proxy/node/groups`).
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from ....errors import Error, QueryCanceledError
+from ....groups.steps import HOME
+from ...forwarding.at_primary import label
+from ..connections.sessions import groups_of, sessions_of
+
+if TYPE_CHECKING:
+    from ....gateway.gateway import Gateway
+    from ...context import Context
+
+_PATIENCE_S = 1.0
+"""Nobody looks for deadlocks on behalf of a statement that has run for less time."""
+_LABEL = re.compile(r"\S+/s\d+(?!\S)")
+_WAITS = (
+    "SELECT one.transaction, session, application, begun_at, blocked_by"
+    " FROM duckraft.transactions AS one JOIN duckraft.sessions USING (session)"
+    " WHERE one.transaction IS NOT NULL AND NOT contains(session, ': ')"  # Those are a group's, as HOME lists them.
+)
+
+
+@dataclass(slots=True)
+class Waiting:
+    """What a session waits for. since: when the first of its transactions began. transactions: those that wait, with
+    those in their way."""
+
+    since: datetime
+    transactions: set[tuple[str, str]] = field(default_factory=set)
+    blockers: set[str] = field(default_factory=set)
+
+
+def end_deadlocks(context: Context) -> int:
+    """Have those sessions of this node give way that are the youngest of a circle; how many. Raises errors.Error."""
+    gateway, now = context.gateway, time.time()
+    here = None if gateway.cluster is None else gateway.cluster.node
+    running = {
+        _who(gateway, here, member.name, member.client.application): member
+        for member in gateway.sessions.members()
+        if member.is_running and member.transaction is not None and now - member.since > _PATIENCE_S
+    }
+    if not running or not gateway.catalog.grouped:
+        return 0
+    waits = _waits(context)
+    found = {victim for who in running if who in waits and (victim := _victim(waits, who)) in running}
+    if not found:
+        return 0
+    again = _waits(
+        context
+    )  # The groups were not asked at the same time: what has changed since is no circle.
+    count = 0
+    for who in found:
+        if who in again and again[who] == waits[who] and _victim(again, who) == who:
+            running[who].give_up(
+                QueryCanceledError(
+                    "deadlock detected over several groups",
+                    sqlstate="40P01",
+                    hint="Run the transaction again from its beginning.",
+                    retryable=True,
+                )
+            )
+            count += 1
+    return count
+
+
+def _waits(context: Context) -> dict[str, Waiting]:
+    """By session of any node, what it waits for in any group. One that cannot be reached has no part in it."""
+    found: dict[str, Waiting] = {}
+    for group in (HOME, *groups_of(context)):
+        with suppress(Error):
+            rows = sessions_of(context).execute(group, _WAITS).fetchall()
+            primary = _primary(context.gateway)
+            who = {
+                str(transaction): _who(context.gateway, primary, session, application or "")
+                if group == HOME
+                else str(application).split(" ", 1)[0]
+                for transaction, session, application, *_ in rows
+            }
+            for transaction, _, _, begun_at, blockers in rows:
+                one = found.setdefault(who[transaction], Waiting(begun_at))
+                one.since = min(one.since, begun_at)
+                for blocker in blockers:
+                    if blocker in who:
+                        one.transactions.add((transaction, blocker))
+                        one.blockers.add(who[blocker])
+    return found
+
+
+def _primary(gateway: Gateway) -> str | None:
+    nodes = () if gateway.cluster is None else gateway.cluster.nodes()
+    return next((one.name for one in nodes if one.is_primary), None)
+
+
+def _who(gateway: Gateway, node: str | None, session: str, application: str) -> str:
+    """The label of a session of this database on a node; that of another node's if it works for that one."""
+    given = None if gateway.cluster is None else _LABEL.match(application)
+    return label(node, session) if given is None else given[0]
+
+
+def _victim(waits: Mapping[str, Waiting], start: str) -> str | None:
+    """The youngest of a shortest circle that leads back to a session; None if there is none."""
+    came_from: dict[str, str] = {}
+    reached = [start]
+    for who in reached:
+        for blocker in sorted(waits[who].blockers):
+            if blocker == start:
+                circle = [who]
+                while circle[-1] != start:
+                    circle.append(came_from[circle[-1]])
+                return max(circle, key=lambda one: (waits[one].since, one))
+            if blocker not in came_from:
+                came_from[blocker] = who
+                reached.append(blocker)
+    return None

@@ -1,0 +1,218 @@
+"""As of which moment a statement of a session sees the groups, and with them its own database (`connections/home.py`).
+
+- READ COMMITTED: each query sees one moment, that in which it begins. Once the transaction has changed a group, its
+  queries read where its changes are: there it holds a snapshot, which it takes while other sessions hold the commits.
+- REPEATABLE READ: all are seen as of the first statement.
+- SERIALIZABLE: each group locks what is read, and so keeps others from changing it before the transaction ends.
+Leaves to others: how groups are brought to show one moment (`groups/cuts.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection
+from functools import partial
+
+from ....errors import Error, Notice, SerializationError
+from ....gateway.consistency import Consistency
+from ....groups.cuts import cut
+from ....groups.steps import HOME, Ask, Hold
+from ....sql.isolation import Isolation
+from ....storage import interruption
+from ....transactions.transaction import Transaction
+from ....types import quote_identifier
+from ...context import Context
+from ..connections import replicas
+from ..connections.asking import ask, carry_out
+from ..connections.home import may_lag, transact_at_home
+from ..connections.outdated import is_outdated
+from ..connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
+
+_TIMEOUT_S = 10.0
+
+
+def reading(
+    context: Context,
+    sessions: GroupSessions,
+    groups: Collection[str],
+    look_at_home: Callable[[], object] | None = None,
+    *,
+    is_large: bool = False,
+) -> GroupSessions:
+    """The sessions on which a query reads these groups: the given ones, or some that they lend. Raises errors.Error.
+
+    look_at_home: takes a snapshot of the session's own database, which is to be of the same moment. is_large:
+    whether other nodes than primaries may as well read (`connections/replicas.py`).
+    """
+    looks = {} if look_at_home is None else {HOME: look_at_home}
+    if has_entered(context, sessions, groups):
+        transaction = context.connections.transactions.explicit
+        if transaction is not None and transaction.isolation.sees_anew:
+            _hold_still(sessions, looks | {one: partial(_hold_snapshot, sessions, one) for one in groups})
+        return sessions
+    lent = sessions.lend()
+    try:
+        if looks or len(groups) > 1:
+            _read_together(context, lent, groups, looks, is_large=is_large)
+        else:
+            _read_apart(context, lent, groups)
+    except BaseException:
+        sessions.give_back(lent)
+        raise
+    return lent
+
+
+def _read_together(
+    context: Context,
+    lent: GroupSessions,
+    groups: Collection[str],
+    looks: dict[str, Callable[[], object]],
+    *,
+    is_large: bool,
+) -> None:
+    """Have all see one moment. Raises errors.Error."""
+    wanted = [*looks, *groups]
+    for group, node in replicas.in_turn(context, lent, groups).items() if is_large else ():
+        # It catches up before anybody holds commits, and once more while they do.
+        if replicas.catch_up(context, lent, group, node):
+            looks = looks | {group: partial(replicas.follow, context, lent, group, node)}
+    try:
+        _Cutting(lent, looks).run(lambda: wanted)
+    except Error as error:
+        if context.reads.consistency is not Consistency.WEAK or HOME in looks or not is_loss(error):
+            raise
+        lent.roll_back()
+        _read_apart(context, lent, groups)
+        context.notices.append(
+            Notice(
+                "the groups were not read as of one moment, and may show a part of a transaction",
+                detail=error.message,
+                severity="WARNING",
+            )
+        )
+
+
+def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) -> None:
+    """Have each group show a moment of its own. Raises errors.Error."""
+    for group in groups:
+        if replicas.read_alone(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
+            lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
+
+
+def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+    """Have a transaction that sees anew take its snapshots at one moment."""
+    if len(looks) < 2:
+        for look in looks.values():
+            look()
+        return
+    holders = sessions.lend()
+    try:
+        _Cutting(holders, looks).run(lambda: looks)
+    finally:
+        sessions.give_back(holders)
+
+
+def _hold_snapshot(sessions: GroupSessions, group: str) -> None:
+    sessions.still.add(group)
+    sessions.execute(group, "HOLD SNAPSHOT").close()
+
+
+class _Cutting:
+    """Finds one moment. holders: have commits wait, and see it. looks: by group, what has another session see it."""
+
+    def __init__(self, holders: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+        self._holders = holders
+        self._looks = looks
+        self._is_lost = False
+        self._began_s = time.monotonic()
+
+    def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
+        """Of what `groups` gives, which is returned. What fails over meanwhile is waited for. Raises errors.Error."""
+        ends_s = time.monotonic() + _TIMEOUT_S
+        while True:
+            found = groups()
+            try:
+                carry_out(cut(sorted(found)), self._ask)
+            except Error as error:
+                if self._is_lost or is_outdated(error) or not error.retryable or time.monotonic() > ends_s:
+                    raise
+                interruption.check()
+            else:
+                self._holders.roll_back([HOME])
+                return found
+
+    def _ask(self, wanted: Ask) -> object:
+        answer = ask(self._holders, wanted, time.monotonic() - self._began_s)
+        if isinstance(wanted, Hold) and wanted.group in self._looks:
+            try:
+                self._looks[wanted.group]()
+            except Error:
+                self._is_lost = True  # Perhaps with what the transaction has changed: it must not go on.
+                raise
+        return answer
+
+
+def settle_moment(context: Context, transaction: Transaction) -> None:
+    """Have a REPEATABLE READ transaction see all that can be reached as of now. Raises errors.Error.
+
+    It cannot tell what it will read, and nobody can be asked for the past.
+    """
+    sessions, wanted = sessions_of(context), groups_of(context)
+    if not (transaction.read_only and may_lag(context)):
+        wanted.append(HOME)
+    looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
+    seen = _Cutting(sessions, looks).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
+    transaction.left_out = frozenset(wanted).difference(seen)
+
+
+def _is_reachable(sessions: GroupSessions, group: str) -> bool:
+    try:
+        sessions.open(group)
+    except Error as error:
+        if error.sqlstate != "57P03":
+            raise
+        return False
+    return True
+
+
+def has_entered(context: Context, sessions: GroupSessions, groups: Collection[str]) -> bool:
+    """Enter these groups if what a query sees there depends on the session's transaction; whether it does.
+
+    Raises errors.Error.
+    """
+    transaction = context.connections.transactions.explicit
+    if transaction is None or (transaction.isolation.sees_anew and not sessions.changed):
+        return False
+    for group in groups:
+        enter(context, sessions, transaction, group)
+    return True
+
+
+def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
+    """Have the session's transaction be open in a group, too. Raises errors.Error."""
+    if group in sessions.still:
+        sessions.still.discard(group)
+        sessions.execute(group, "HOLD SNAPSHOT OFF").close()
+    if group in sessions.begun:
+        return
+    if transaction.isolation is not Isolation.REPEATABLE_READ or transaction.implicit:
+        sessions.begin(group, f"ISOLATION LEVEL {transaction.isolation.value.upper()}")
+        for name in context.connections.transactions.savepoints:
+            sessions.execute(group, f"SAVEPOINT {quote_identifier(name)}").close()
+        return
+    if not sessions.begun and not transaction.left_out:
+        # Its moment was settled without groups: by HOLD COMMITS, or before this node knew of any.
+        wanted = groups_of(context)
+        _Cutting(sessions, {}).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
+    if group not in sessions.begun:
+        sessions.open(group)  # It tells more if the group is still away.
+        raise left_out(group)
+
+
+def left_out(group: str) -> SerializationError:
+    """That a REPEATABLE READ transaction has no snapshot of a group, or of HOME."""
+    name = "the primary" if group == HOME else f"group {quote_identifier(group)}"
+    return SerializationError(
+        f"{name} could not be reached when the transaction began",
+        hint="Run the transaction again from its beginning.",
+    )
