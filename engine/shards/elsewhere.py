@@ -13,6 +13,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from ..errors import Error
+from ..sql.collations import collations_in
 from ..sql.sequences import on_shards
 from ..storage import duck
 from ..storage.shard import PREFIX
@@ -45,7 +46,7 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
         for statements in (one.made_by, (_bare(table),)):
             if statements and _replace(own, table, statements):
                 break
-    duck.execute(connection, _view(table))
+    duck.execute(connection, _view(one))
 
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
@@ -84,12 +85,15 @@ def _bare(table: Table) -> str:
     return f"CREATE TABLE {empty_table(table)} ({', '.join(columns)})"
 
 
-def _view(table: Table) -> str:
+def _view(one: GroupedTable) -> str:
+    table = one.table
+    collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
     why = quote_string(
         f'the rows of "{table.name}" are in groups of nodes: this statement cannot read them yet'
     )
     columns = ", ".join(
-        f"CAST(system.main.error({why}) AS {column.type}) AS {quote_identifier(column.name)}"
+        f"CAST(system.main.error({why}) AS {column.type}){collated.get(column.name, '')}"
+        f" AS {quote_identifier(column.name)}"
         for column in table.columns
     )
     return f"CREATE OR REPLACE VIEW {view_name(table)} AS SELECT {columns} WHERE system.main.error({why}) IS NULL"

@@ -37,7 +37,7 @@ from .sessions import NodeSessions
 
 _HAND_OVER_S = 2.0
 _ROOM_S = 10.0
-_GROUP_ALERTS_S = 10.0
+_GROUP_ALERTS_S = 60.0
 """How often the process of a group looks at the rules of alerts. Those that are urgent, its home cluster looks at."""
 _DISK_FULL = "53100"
 SWITCH_S = 0.0005

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import pairwise, takewhile
+from itertools import pairwise
 from typing import Any
 
 from ...catalog.definition import Shape, strategy_for
@@ -18,6 +18,7 @@ from ...sharding import Strategy
 from ...shards.names import schema_on, table_on
 from ...shards.shapes import read_shape, shape_on
 from ...sql.clauses import CreateTable
+from ...sql.collations import collations_in
 from ...sql.constraints import items_of
 from ...sql.lexer import matching_parenthesis, significant
 from ...sql.sequences import on_shards
@@ -75,22 +76,13 @@ def column_list(columns: Sequence[Column], collations: Sequence[tuple[str, str]]
 
 
 def _collations(connection: duck.Connection) -> tuple[tuple[str, str], ...]:
-    """(column, collation) of the scratch table; only the text that DuckDB would make it with tells.
-
-    Collations that compare bytes are left out.
-    """
+    """(column, collation) of the scratch table; only the text that DuckDB would make it with tells."""
     ((text,),) = duck.rows(
         connection,
         "SELECT sql FROM system.main.duckdb_tables() WHERE database_name = 'temp' AND table_name = ?",
         [_SCRATCH],
     )
-    found: list[tuple[str, str]] = []
-    for name, *rest in items_of(significant(text[text.index("(") :])):
-        words = [lexeme.upper for lexeme in rest]
-        if "COLLATE" in words:
-            collation = takewhile(lambda lexeme: lexeme.text != ")", rest[words.index("COLLATE") + 1 :])
-            found.append((name.identifier, "".join(lexeme.text for lexeme in collation)))
-    return tuple(one for one in found if one[1].upper() not in ("C", "POSIX", "BINARY"))
+    return collations_in(text)
 
 
 def _shape_on_shard(gateway: Gateway, connections: SessionConnections, create: CreateTable) -> Shape:

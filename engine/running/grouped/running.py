@@ -12,9 +12,11 @@ from ...catalog.model import GroupedTable
 from ...errors import Error, NotSupportedError, ProgrammingError, SerializationError
 from ...results.result import Result
 from ...sql.classify import StatementKind
+from ...sql.isolation import Isolation
 from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
+from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...types import Parameters
 from ..context import Context
@@ -99,6 +101,8 @@ def run(
     if statement.kind in _DEFINES:
         return _define(context, statement, found, run_here)
     found = altering.settled(context, found)
+    if known is None and _needs_read_locks(context, statement):
+        return _in_transaction(context, written, parameters)
     sessions = sessions_of(context)
     sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
@@ -137,6 +141,29 @@ def run(
         f"{statement.kind.value.upper()} does not take a table over groups yet",
         hint="Queries, changes of rows and of definitions do.",
     )
+
+
+def _needs_read_locks(context: Context, statement: Statement) -> bool:
+    """Whether it is a change without BEGIN whose reads have to stay as they are until it commits."""
+    return (
+        context.default_isolation is Isolation.SERIALIZABLE
+        and context.connections.transactions.current is None
+        and statement.kind in _READ_ROWS & _CHANGES
+    )
+
+
+def _in_transaction(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Run a change in a transaction of its own, of the session's default level. Raises errors.Error."""
+    context.run("BEGIN").close()
+    try:
+        result = context.run(sql, parameters)
+        context.run("COMMIT").close()
+    except BaseException:
+        if context.connections.transactions.explicit is not None:
+            with interruption.undisturbed():
+                context.run("ROLLBACK").close()
+        raise
+    return result
 
 
 def _after_loss(context: Context, statement: Statement, error: Error) -> Error:

@@ -19,6 +19,7 @@ from ....results.opening import exactly
 from ....results.result import Result
 from ....results.row_source import BATCH_ROWS
 from ....sql.classify import StatementKind
+from ....sql.clauses import parse_create_table
 from ....sql.copy_to import parse_copy_to
 from ....sql.fingerprint import number_parameters
 from ....sql.names import folded
@@ -28,6 +29,7 @@ from ....storage.rows import HANDED_IN
 from ....types import Column, Parameters, quote_identifier
 from ...changing.handing_in import handed_in
 from ...context import Context
+from ...defining.shape import shape_of
 from ...forwarding.fed_statements import ALL_ROWS, Fed, take_apart
 
 
@@ -43,8 +45,27 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
     columns, result = carried_answer(context, fed.query, fed.query_parameters)
     with closing(result), result.fetch_record_batch() as rows:
         source = f"SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
+        if statement.kind is StatementKind.CREATE_TABLE and not statement.names_files:
+            source = _collated(context, statement, parameters, columns, source)
         rest = fed.rest.replace(ALL_ROWS, source)
         return handed_in(context, rows, partial(context.run, rest, fed.rest_parameters))
+
+
+def _collated(
+    context: Context, statement: Statement, parameters: Parameters, columns: Sequence[Column], source: str
+) -> str:
+    """The rows of a new table with the collations that its query gives them, which Arrow does not carry."""
+    if all(column.type != "VARCHAR" for column in columns):
+        return source
+    made = parse_create_table(number_parameters(statement.text))
+    shape = shape_of(context.gateway, context.connections, made, parameters)
+    collations = dict(shape.collations)
+    replaced = [
+        f"{quote_identifier(given.name)} COLLATE {collations[new.name]} AS {quote_identifier(given.name)}"
+        for given, new in zip(columns, shape.columns, strict=True)
+        if new.name in collations
+    ]
+    return f"SELECT * REPLACE ({', '.join(replaced)}) FROM ({source})" if replaced else source
 
 
 def _copy(statement: Statement, parameters: Parameters) -> Fed | None:

@@ -12,6 +12,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import (
     Error,
     IntegrityError,
+    LockTimeoutError,
     NotSupportedError,
     OperationalError,
     ProgrammingError,
@@ -216,3 +217,22 @@ def test_what_a_drop_has_missed_does_not_come_back(session: Session, groups: dic
         west.execute("INSERT INTO u VALUES ('old')")
     session.execute("CREATE TABLE u (a INTEGER) ON GROUPS (east, west)")
     assert session.execute("SELECT * FROM u").fetchall() == []
+
+
+def test_a_change_without_begin_locks_what_it_reads_where_that_is_the_default(bank: Database) -> None:
+    writer, session = bank.session(), bank.session()
+    writer.execute("BEGIN")
+    writer.execute("UPDATE accounts SET balance = 0 WHERE place = 'w'")
+    session.execute("SET lock_timeout = '50ms'")
+    copy = (
+        "UPDATE accounts SET balance = (SELECT balance + 1 FROM accounts WHERE place = 'w') WHERE place = 'e'"
+    )
+    session.execute(copy)
+    session.execute("SET default_transaction_isolation = 'serializable'")
+    with pytest.raises(LockTimeoutError):
+        session.execute(copy)
+    assert session.transaction is None
+    writer.execute("COMMIT")
+    assert session.execute(f"{copy} RETURNING balance").fetchall() == [(1,)]
+    assert session.transaction is None
+    assert writer.execute("SELECT sum(balance) FROM accounts").fetchall() == [(1,)]

@@ -248,6 +248,17 @@ def test_collations_hold_over_groups(both: Both, begin: str) -> None:
         both.check(sql)
 
 
+@pytest.mark.parametrize("clause", ["", "SHARD BY HASH (id) ON GROUPS (west, north)"])
+def test_a_table_that_is_made_of_a_query_keeps_its_collations(both: Both, clause: str) -> None:
+    columns = "(id INTEGER, s VARCHAR COLLATE nocase DEFAULT 'x', p VARCHAR CHECK (p COLLATE nocase <> 'z'))"
+    both.create("c", columns, "SHARD BY HASH (id) ON GROUPS (east, west)")
+    both.change("INSERT INTO c SELECT i, ['a', 'A', 'b', 'B'][i % 4 + 1] AS s, s FROM range(40) r(i)")
+    query = "SELECT id, s, p, p COLLATE nocase AS q FROM c"
+    both.session.execute(f"CREATE TABLE made {clause} AS {query}")
+    both.plain.execute(f"CREATE TABLE made AS {query}")
+    both.check("SELECT count(DISTINCT s), count(DISTINCT p), count(DISTINCT q) FROM made")
+
+
 def test_random_queries_give_what_duckdb_gives() -> None:
     with opened("east", "west", "north") as both:
         fill(both)

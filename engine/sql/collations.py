@@ -1,0 +1,20 @@
+"""The collations of a table's columns, which only the text tells with which DuckDB would make it."""
+
+from __future__ import annotations
+
+from .constraints import items_of
+from .lexer import significant
+
+
+def collations_in(definition: str) -> tuple[tuple[str, str], ...]:
+    """(column, collation) in a CREATE TABLE as DuckDB writes it. Collations that compare bytes are left out."""
+    lexemes = significant(definition)
+    start = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
+    found: list[tuple[str, str]] = []
+    for name, *rest in items_of(lexemes[start:]):
+        if [lexeme.upper for lexeme in rest[:2]] == ["VARCHAR", "COLLATE"]:
+            end = 3
+            while end < len(rest) and rest[end].text == ".":
+                end += 2
+            found.append((name.identifier, "".join(lexeme.text for lexeme in rest[2:end])))
+    return tuple(one for one in found if one[1].upper() not in ("C", "POSIX", "BINARY"))
