@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+import psycopg
 import pytest
 
 from duckraft.engine.errors import Error
@@ -125,3 +126,13 @@ def test_all_nodes_draw_from_one_sequence(cluster: Cluster) -> None:
     assert node.ask("SELECT id FROM numbered ORDER BY id") == [(number,) for number in range(1, 9)]
     with pytest.raises(Error, match="cannot draw"):
         node.ask("SELECT nextval('s') FROM numbered")
+
+
+def test_a_definition_by_a_client_of_postgresql_commits_no_change_in_a_group(cluster: Cluster) -> None:
+    for node in roles(cluster):
+        with psycopg.connect(f"postgresql://duckraft@{node.place.postgres}/duckraft") as connection:
+            connection.execute(GET)
+            with pytest.raises(psycopg.errors.ActiveSqlTransaction):
+                connection.execute("CREATE TABLE meanwhile (a INTEGER)")
+            connection.rollback()
+        assert node.ask(BOTH) == [(0, 0)]

@@ -28,7 +28,7 @@ from .changes.feeding import run_fed
 from .changes.known_inserts import KnownInserts
 from .changes.numbering import check_may_draw
 from .connections.home import is_primary
-from .connections.outdated import is_outdated
+from .connections.outdated import OutdatedPlanError
 from .connections.sessions import GroupSessions, sessions_of
 from .definitions import altering, tables
 from .explaining import explain
@@ -133,7 +133,7 @@ def run(
         if isinstance(error, Error) and error.sqlstate == "08006":
             raise _after_loss(context, statement, error) from None
         is_alone = context.connections.transactions.current is None and HANDED_IN not in statement.text
-        if not (is_alone and is_outdated(error)):
+        if not (is_alone and isinstance(error, OutdatedPlanError)):
             raise
         sessions.planned.forget()
         return context.run(written, parameters)

@@ -115,3 +115,11 @@ def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over
         until(lambda: bool(node.successors))
     handing_over.join(10)
     assert ended == ["in time"]
+
+
+def test_nobody_waits_long_for_a_successor_that_has_fallen_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Played()
+    monkeypatch.setattr(node.detector, "answers", lambda _: False)
+    with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
+        mine.hand_over(2, 600.0)
+    assert node.successors == [2]

@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
     from ...context import Context
 
-_OUTDATED = "a table of this statement was made anew since it was planned"
+
+class OutdatedPlanError(SerializationError):
+    """The rows of a table are in other groups than its statement was planned for. Nothing was sent there."""
 
 
 class ConfirmedVersions(dict[str, int]):
@@ -56,7 +58,7 @@ class PlannedTables:
         self._of = None
 
     def check(self) -> None:
-        """Raise SerializationError if the rows of one are elsewhere by now."""
+        """Raise OutdatedPlanError if the rows of one are elsewhere by now."""
         grouped = self._context.gateway.catalog.grouped
         for one in self.tables:
             now = grouped.get(one.table.key)
@@ -64,12 +66,10 @@ class PlannedTables:
                 one.groups,
                 one.table.strategy.to_json(),
             ):
-                raise SerializationError(_OUTDATED, hint="Run the transaction again from its beginning.")
-
-
-def is_outdated(error: BaseException) -> bool:
-    """Whether `PlannedTables.check` has raised it."""
-    return isinstance(error, SerializationError) and error.message == _OUTDATED
+                raise OutdatedPlanError(
+                    "a table of this statement was made anew since it was planned",
+                    hint="Run the transaction again from its beginning.",
+                )
 
 
 def confirm(context: Context, group: str, version: int) -> None:

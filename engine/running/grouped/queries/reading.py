@@ -43,10 +43,16 @@ if TYPE_CHECKING:
     from ....gateway.connections import SessionConnections
     from ....planner.plan import Fragment
 
-_LOST = "a node was lost that read for this query"
 _TRIES = 4
 _WAITED_S = 2.0
 """Who is refused after so long has waited for a group's new primary already."""
+
+
+class _ReaderLostError(OperationalError):
+    """The connection to a node that read a group has ended. The client's own has not."""
+
+    sqlstate = "57P03"
+    retryable = True
 
 
 class GroupReads:
@@ -173,7 +179,9 @@ def _first_rows(
             return run_plan(context, sessions, planned, sql, parameters)
         except Error as error:
             has_waited = (
-                is_refusal(error) and error.message != _LOST and time.monotonic() - began_s > _WAITED_S
+                is_refusal(error)
+                and not isinstance(error, _ReaderLostError)
+                and time.monotonic() - began_s > _WAITED_S
             )
             if has_waited or not left or not is_loss(error):
                 raise _as_told(error) from None
@@ -184,12 +192,10 @@ def _as_told(error: Error) -> Error:
     """The same, unless the client would take it for the loss of its own connection."""
     if error.sqlstate not in ("08001", "08006"):
         return error
-    return OperationalError(
-        _LOST,
-        sqlstate="57P03",
+    return _ReaderLostError(
+        "a node was lost that read for this query",
         detail=error.message,
         hint="Send the query again: another node of its group will read.",
-        retryable=True,
     )
 
 

@@ -25,7 +25,7 @@ from ...context import Context
 from ..connections import replicas
 from ..connections.asking import ask, carry_out
 from ..connections.home import may_lag, transact_at_home
-from ..connections.outdated import is_outdated
+from ..connections.outdated import OutdatedPlanError
 from ..connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
 
 _TIMEOUT_S = 10.0
@@ -134,7 +134,8 @@ class _Cutting:
             try:
                 carry_out(cut(sorted(found)), self._ask)
             except Error as error:
-                if self._is_lost or is_outdated(error) or not error.retryable or time.monotonic() > ends_s:
+                is_final = self._is_lost or isinstance(error, OutdatedPlanError) or not error.retryable
+                if is_final or time.monotonic() > ends_s:
                     raise
                 interruption.check()
             else:
