@@ -71,8 +71,8 @@ class Replay:
         self.is_full = False
         """Whether it waits for room on the disk."""
 
-    def run(self, timeout_s: float) -> bool:
-        """Apply what is due, or wait for it; whether there was anything. Raises errors.Error."""
+    def run(self, timeout_s: float) -> Sequence[Change]:
+        """Apply what is due, which is returned, or wait for it. Raises errors.Error."""
         changes = self._journal.take(TOGETHER, timeout_s)
         commits: list[Change] = []
         for change in changes:
@@ -91,7 +91,7 @@ class Replay:
                 commits.append(change)
         self._commit(commits)
         self.is_full = False
-        return bool(changes)
+        return changes
 
     def close(self) -> None:
         """Give up the connections."""

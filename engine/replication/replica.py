@@ -30,6 +30,7 @@ from ..threads import start_thread
 from .catalog_store import ClusterCatalogStore
 from .following import follow, hide_callable, show_change
 from .journal import BaseBackupNeededError, Journal
+from .pacing import Pacing
 from .records import Record
 from .replay import Replay
 from .shard_log import ClusterLog
@@ -73,6 +74,7 @@ class Replica:
         self.is_primary = False
         self.checksums = ChecksumRuns(gateway)
         self.marked = MarkedSnapshots(gateway, journal.driver.id)
+        self.pacing = Pacing()
         self._given_up: str | None = None
         self._log = cluster_log
         self._store = store
@@ -134,6 +136,7 @@ class Replica:
     def close(self) -> None:
         """Take part no longer. The database, which is to be closed next, can be read until then."""
         self._closing.set()
+        self.pacing.hurry()
         self.journal.stir()
         for thread in self._threads:
             thread.join()
@@ -154,7 +157,7 @@ class Replica:
                 if self._given_up is not None:
                     raise BaseBackupNeededError(self._given_up)
                 is_settled = self.ready.is_set() and not self._is_wrong(self.journal.driver.status())
-                self._replay.run(_REST_S if is_settled else _WAIT_S)
+                replayed = self._replay.run(_REST_S if is_settled else _WAIT_S)
                 status = self.journal.driver.status()
                 if status.failure is not None:
                     raise self.journal.failure()
@@ -165,6 +168,8 @@ class Replica:
                     self._show_if_caught_up(status)
                 elif self._is_wrong(status):
                     self._change_role(status)
+                elif not status.leads:
+                    self.pacing.rest_after(replayed)
         except Exception as error:
             if self._closing.is_set():
                 return  # Such as for want of room on the disk. What is not applied is in the log.

@@ -37,6 +37,8 @@ from .sessions import NodeSessions
 
 _HAND_OVER_S = 2.0
 _ROOM_S = 10.0
+_GROUP_REST_S = 0.2
+"""For so long the replica of a group lets small commits gather: its node has other groups to work for."""
 _GROUP_ALERTS_S = 60.0
 """How often the process of a group looks at the rules of alerts. Those that are urgent, its home cluster looks at."""
 _DISK_FULL = "53100"
@@ -102,6 +104,7 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             running.callback(Settling(member.data.database).close)
         if options.member.cluster is not None:
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
+            member.data.replica.pacing.rest_s = _GROUP_REST_S
             warm_up(member.data.database, allows_files=options.clients.allow_files)
 
         def begin(server: Server) -> None:
