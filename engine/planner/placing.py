@@ -95,11 +95,11 @@ def _candidates(
             yield buckets, frozenset(), ((), shards)
 
 
-def _cheapest(move: Move) -> tuple[bool, int]:
-    return False, move.all_bytes
+def _cheapest(move: Move) -> tuple[int, ...]:
+    return (move.all_bytes,)
 
 
-def _broadcast_last(move: Move) -> tuple[bool, int]:
+def _broadcast_last(move: Move) -> tuple[int, ...]:
     return move.kind is MoveKind.BROADCAST, move.all_bytes
 
 

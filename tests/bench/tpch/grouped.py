@@ -109,9 +109,7 @@ def _measure(
         fault = difference(expected, sharded_answer(session.execute, sql), ordering(sql, expected.names))
         wrong += fault is not None
         ask = partial(sharded_answer, session.execute, sql)
-        for _ in range(
-            _turns(replicas) - 1
-        ):  # The others of each group have planned it then, and have its pages.
+        for _ in range(_turns(replicas) - 1):  # All have planned it then, and have its pages.
             ask()
         costs.append(_cost(cluster, idle, runs, partial(plain_answer, plain, sql), ask))
         click.echo(f"{number:>5} {costs[-1]}" + (f"  WRONG: {fault}" if fault else ""))
