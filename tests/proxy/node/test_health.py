@@ -25,7 +25,7 @@ def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.Mon
     with Database.open(shards=1) as database:
         health = Health(database.gateway)
 
-        def failing() -> NoReturn:
+        def failing(**_: bool) -> NoReturn:
             raise OperationalError("the database has been invalidated")
 
         def look() -> tuple[str, ...]:
@@ -59,9 +59,9 @@ def test_the_database_is_asked_nothing_any_more_once_that_is_over(monkeypatch: p
         asking, asked = database.gateway.asking, []
 
         @contextmanager
-        def asking_slowly() -> Iterator[duck.Connection]:
+        def asking_slowly(**how: bool) -> Iterator[duck.Connection]:
             time.sleep(0.1)
-            with asking() as connection:
+            with asking(**how) as connection:
                 yield connection
             asked.append(connection)
 
