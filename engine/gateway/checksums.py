@@ -50,7 +50,7 @@ class Moment:
             with gateway.transactions.gate.snapshot():
                 self._tables = list(gateway.catalog.ready_tables())
                 duck.execute(self._connection, "BEGIN")
-                for store in gateway.transactions.stores.values():
+                for store in list(gateway.transactions.stores.values()):
                     store.look(self._connection)
         except BaseException:
             self._connection.close()

@@ -278,7 +278,7 @@ class Gateway:
         self.sequences.give_back()
         self.monitor.close()
         is_durable = True
-        for store in self.transactions.stores.values():
+        for store in list(self.transactions.stores.values()):
             if self.directory is not None:
                 with suppress(Error):
                     store.checkpoint()

@@ -110,7 +110,8 @@ class Replay:
 
     def _finds_room_after(self, error: Error) -> bool:
         """Wait a while if an error says that the disk is full; whether it is worth trying again."""
-        is_usable = all(store.failure is None for store in self._gateway.transactions.stores.values())
+        stores = list(self._gateway.transactions.stores.values())
+        is_usable = all(store.failure is None for store in stores)
         if error.sqlstate != _DISK_FULL or not is_usable:
             return False
         self.is_full = True

@@ -182,9 +182,8 @@ class Replica:
 
     def _show_if_caught_up(self, status: Status) -> None:
         """Let sessions see something once no shard is ahead of another: checkpoints are of different times."""
-        newest = max(
-            [self._store.position, *(one.applied for one in self.gateway.transactions.stores.values())]
-        )
+        stores = list(self.gateway.transactions.stores.values())
+        newest = max([self._store.position, *(one.applied for one in stores)])
         if self.journal.position < newest:
             return
         if self.gateway.catalog.pending is None:
