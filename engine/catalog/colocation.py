@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from functools import lru_cache
+from typing import TYPE_CHECKING
 
 from .model import Table
+
+if TYPE_CHECKING:
+    from ..sharding import Strategy
 
 
 @lru_cache(maxsize=4096)
@@ -15,8 +19,13 @@ def colocated(one: Table, other: Table) -> bool:
     """
     if one is other or not one.shard_key or one.placements != other.placements:
         return False
-    first, second = one.strategy.to_json(), other.strategy.to_json()
+    return are_alike(one.strategy, other.strategy)
+
+
+def are_alike(one: Strategy, other: Strategy) -> bool:
+    """Whether two strategies differ in nothing but the names of their key columns."""
+    first, second = one.to_json(), other.to_json()
     first.pop("key", None)
     second.pop("key", None)
-    types = [[column.type for column in table.strategy.key] for table in (one, other)]
+    types = [[column.type for column in strategy.key] for strategy in (one, other)]
     return first == second and types[0] == types[1]

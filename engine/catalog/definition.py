@@ -7,8 +7,9 @@ Leaves to others: making the table (`running/defining/tables.py`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from itertools import chain, count, islice
 from typing import Any
 
 from ..errors import AS_REFERENCE, NotSupportedError, ProgrammingError
@@ -25,7 +26,8 @@ from ..sharding import (
 )
 from ..sql.clauses import ShardClause
 from ..types import Column
-from .model import REFERENCE_SHARD, Table
+from .colocation import are_alike
+from .model import REFERENCE_SHARD, Catalog, Table
 
 Evaluate = Callable[[str, str], Any]
 """(SQL expression, DuckDB type) → its value, cast to the type."""
@@ -89,9 +91,30 @@ def strategy_for(
     return strategy
 
 
-def placements_for(strategy: Strategy) -> tuple[int, ...]:
-    """Where the shards of a new table go: shard i of the table on shard i of the database."""
-    return (REFERENCE_SHARD,) if strategy.kind == "reference" else tuple(range(strategy.shard_count))
+def placements_for(
+    strategy: Strategy,
+    catalog: Catalog | None = None,
+    *,
+    beside: Sequence[Table] = (),
+    avoided: Collection[int] = (),
+) -> tuple[int, ...]:
+    """Where the shards of a new table go: to those of a table with a like strategy, or else to the lowest there are.
+
+    beside: the tables that come before those of the catalog, the most wanted first: the one that COLOCATE WITH names,
+    those that foreign keys refer to. avoided: shards of the database that must not be used; a table that has one of
+    them is passed over. A reference table has no choice.
+    """
+    if strategy.kind == "reference":
+        return (REFERENCE_SHARD,)
+    first = tuple(range(strategy.shard_count))
+    known = [] if catalog is None else sorted(catalog.ready_tables(), key=lambda one: one.placements != first)
+    for table in chain(beside, known):
+        is_free = len(table.placements) == len(first) and not any(
+            home in avoided for home in table.placements
+        )
+        if is_free and are_alike(table.strategy, strategy):
+            return table.placements
+    return tuple(islice((number for number in count() if number not in avoided), len(first)))
 
 
 def with_renamed_key(strategy: Strategy, old: str, new: str) -> Strategy:

@@ -27,7 +27,7 @@ def parents_of(gateway: Gateway, create: CreateTable) -> list[Table]:
     """The tables, besides the new one itself, to which the foreign keys of a CREATE TABLE refer.
 
     Raises ProgrammingError for one that does not exist, and NotSupportedError where a reference table and a sharded one
-    would have to see each other.
+    would have to see each other, or two of them are in different files.
     """
     for clause in cut_foreign_keys(create.columns_sql)[1]:
         if clause.deferrable:
@@ -55,6 +55,8 @@ def parents_of(gateway: Gateway, create: CreateTable) -> list[Table]:
             )
         if parent.is_reference != (create.clause.kind == "reference"):
             raise across_files(create.name[-1], parent, position)
+        if found and found[0].placements[0] not in parent.placements:
+            raise _apart(create.name[-1], found[0], parent, position)
         found.append(parent)
     return found
 
@@ -133,6 +135,15 @@ def _across_shards(table: Table, parent: Table | None, key: ForeignKey, position
         detail=f'"{key.parent}" is sharded{by}, "{table.name}" by {table.strategy.clause()}.',
         hint=f"Shard both tables by the columns of the foreign key, with COLOCATE WITH {key.parent}; make both "
         f"REFERENCE; or leave the foreign key out. {AS_REFERENCE}",
+        position=position,
+    )
+
+
+def _apart(child: str, one: Table, other: Table, position: int) -> NotSupportedError:
+    return NotSupportedError(
+        f'"{child}" cannot refer to both "{one.name}" and "{other.name}": they are not co-located, '
+        "so none of the shards could check both foreign keys",
+        hint=f"Shard all three alike, with COLOCATE WITH {one.name}; or leave a foreign key out. {AS_REFERENCE}",
         position=position,
     )
 

@@ -23,6 +23,7 @@ from ...errors import Error, NotSupportedError, ProgrammingError
 from ...gateway.composed import numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
 from ...gateway.names import REPLACEMENT, full_type_names
 from ...results.result import Result
 from ...sharding import Strategy
@@ -90,7 +91,7 @@ def create_table(
         )
         strategy = strategy_of(gateway, connections.gateway, create, shape)
         replication = checked_mode(gateway, create.clause.replication, create.clause.position)
-        table = _new_table(schema, name, shape, strategy, replication)
+        table = _new_table(gateway, create, shape, strategy, replication)
         table = replace(table, constraint_names=some_names(constraint_names(create.columns_sql)))
         check_foreign_keys(gateway, table, shape, create.clause.position)
         table = with_keys(gateway, table, shape.keys, clauses)
@@ -115,12 +116,12 @@ def rebuild_table(
 
     columns_sql: the parenthesis with the columns. clause: as behind it in CREATE TABLE. Raises errors.Error.
     """
-    name = ".".join(map(quote_identifier, (existing.schema, existing.name)))
+    name = ".".join(map(quote_identifier, (HOME, existing.schema, existing.name)))
     create = parse_create_table(f"CREATE OR REPLACE TABLE {name} {columns_sql} {clause}")
     shape = shape_of(gateway, connections, create, None)
     shape = replace(shape, columns=with_declared(shape.columns, existing.columns))
     strategy = strategy_of(gateway, connections.gateway, create, shape)
-    table = _new_table(existing.schema, existing.name, shape, strategy, existing.replication)
+    table = _new_table(gateway, create, shape, strategy, existing.replication)
     names = zip_longest(existing.constraint_names, constraint_names(columns_sql), fillvalue="")
     table = replace(table, constraint_names=some_names(old or new for old, new in names))
     gateway.shard_files.ensure(table.placements)
@@ -128,15 +129,22 @@ def rebuild_table(
     _replace(_Creation(gateway, connections, filled, None, keeps_columns=True), existing, table)
 
 
-def _new_table(schema: str, name: str, shape: Shape, strategy: Strategy, replication: str) -> Table:
-    """A table as it enters the catalog."""
+def _new_table(
+    gateway: Gateway, create: CreateTable, shape: Shape, strategy: Strategy, replication: str
+) -> Table:
+    """A table as it enters the catalog, placed beside those that it is to be co-located with."""
+    schema, name = gateway.schema_and_name(create.name)
+    partners = [gateway.catalog.table(schema, key.parent) for key in shape.foreign_keys]
+    if create.clause.colocate_with is not None:
+        partners.insert(0, gateway.find_table(create.clause.colocate_with))
+    beside = [partner for partner in partners if partner is not None]
     return Table(
         schema,
         name,
         shape.columns,
         shape.primary_key,
         strategy,
-        placements_for(strategy),
+        placements_for(strategy, gateway.catalog, beside=beside),
         TableState.CREATING,
         version=0,
         replication=replication,

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from duckraft.engine.catalog.definition import Shape, check_keys, placements_for, strategy_for
-from duckraft.engine.catalog.model import Table, TableState
+from duckraft.engine.catalog.model import Catalog, Table, TableState
 from duckraft.engine.errors import Error
 from duckraft.engine.sql.clauses import parse_create_table
 from duckraft.engine.types import Column
@@ -100,3 +101,13 @@ def test_a_unique_key_must_decide_on_the_shard() -> None:
     check_keys(Shape(SHAPE.columns, (), (("A", "b"),)), strategy, None)
     with pytest.raises(Error, match="does not contain the shard key"):
         check_keys(KEYED, strategy, 7)
+
+
+@pytest.mark.parametrize(
+    ("avoided", "placements"), [((), (7, 2)), ((0, 1), (7, 2)), ((2,), (0, 1)), ((0, 2, 3), (1, 4))]
+)
+def test_a_table_is_placed_beside_its_like_unless_that_is_to_be_avoided(avoided, placements) -> None:
+    other = replace(table("SHARD BY HASH (a) SHARDS 2"), placements=(7, 2))
+    catalog = Catalog("id", 1, 4).with_table(other)
+    assert placements_for(other.strategy, catalog, avoided=avoided) == placements
+    assert placements_for(table("SHARD BY HASH (b) SHARDS 2").strategy, catalog, beside=[other]) == (0, 1)
