@@ -39,6 +39,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/test_failing_sync.py",
     "tests/engine/test_full_disk.py",
     "tests/engine/test_notices.py",
+    "tests/engine/test_placements.py",
     "tests/engine/replication/test_lost_updates.py",
     "tests/engine/storage/test_log_crashes.py",
     "tests/engine/test_upgrade.py",

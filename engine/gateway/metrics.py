@@ -61,7 +61,11 @@ def _shard_bytes(gateway: Gateway) -> Readings:
 
 
 def _skew(gateway: Gateway) -> Readings:
-    sizes = [size for shard, size in _sizes(gateway, gateway.statistics.bytes).items() if shard >= 0]
+    # A shard that all tables have left is no reason to call the others too full.
+    used = {
+        home for table in gateway.catalog.ready_tables() if not table.is_reference for home in table.homes
+    }
+    sizes = [size for shard, size in _sizes(gateway, gateway.statistics.bytes).items() if shard in used]
     return alone(max(sizes) * len(sizes) / sum(sizes)) if sum(sizes) else []
 
 

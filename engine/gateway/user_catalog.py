@@ -4,8 +4,9 @@ DuckDB's catalog functions (`duckdb_tables()`, …) would list the tables of eve
 view for each table. Macros of the same names stand in front of them, in a schema that the search path of a session's
 connection to the gateway names. DuckDB looks up what its own views read (`information_schema`, `pg_catalog`,
 `sqlite_master`) and what its lists read (`SHOW TABLES`) along that path too, so they all show the same.
-Promises: rows and columns are those that one plain DuckDB would show. `system.main.duckdb_tables()` is still DuckDB's
-own: the SQL of this package says so wherever it asks for shards.
+Promises: rows and columns are those that one plain DuckDB would show. What has a table's name in a shard that is none
+of its placements does not count. `system.main.duckdb_tables()` is still DuckDB's own: the SQL of this package says so
+wherever it asks for shards.
 Leaves to others: statements about one table (`listing.py`).
 """
 
@@ -13,7 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ..shards.binding import ROWS_PREFIX
+from ..shards import elsewhere
+from ..shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
 from ..sql.full_names import with_full_names
 from ..sql.sequences import at_gateway_sql
 from ..storage import duck
@@ -95,14 +97,16 @@ def _with_keys(sql: str) -> str:
 
 FUNCTIONS = {
     # One row for each table of the user: the shard that is looked at, and the view that the gateway has of it.
-    "duckraft_homes": """
+    "duckraft_homes": f"""
         SELECT t.database_name AS home, t.table_oid AS home_oid,
         v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS foreign_keys,
         CAST(sum(t.estimated_size) OVER same_table AS BIGINT) AS estimated_size
         FROM system.main.duckdb_tables() AS t
         JOIN system.main.duckdb_views() AS v
         ON lower(v.view_name) = lower(t.table_name) AND lower(v.schema_name) = lower(t.schema_name)
-        WHERE starts_with(t.database_name, 'duckraft_') AND t.schema_name <> 'duckraft'
+        LEFT JOIN ({PLACEMENTS_SQL}) AS p
+        ON p.home = t.database_name AND lower(p.view_name) = lower({rows_name_sql("t.schema_name", "t.table_name")})
+        WHERE (p.home IS NOT NULL OR t.database_name = '{elsewhere.DATABASE}')
         AND v.database_name = 'memory' AND NOT v.internal
         WINDOW same_table AS (PARTITION BY v.view_oid)
         QUALIFY row_number() OVER (PARTITION BY v.view_oid ORDER BY t.table_oid) = 1

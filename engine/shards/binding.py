@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ..storage.shard import PREFIX
 from ..types import quote_identifier
 from .names import shard_table
 
@@ -23,6 +24,16 @@ plans and starts every branch by itself, and a view is not even parsed."""
 
 ROWS_PREFIX = "duckraft_rows "
 """How the names of the views begin that no user sees."""
+
+PLACEMENTS_SQL = f"""
+    SELECT view_name,
+        unnest(regexp_extract_all(regexp_replace(sql, '"[^"]*"', '', 'g'), ' FROM ({PREFIX}[a-z0-9]+)[.]', 1)) AS home
+    FROM system.main.duckdb_views() WHERE database_name = 'memory' AND starts_with(view_name, '{ROWS_PREFIX}')
+"""
+"""A query for each view with the rows of a table and each attached shard that it reads.
+
+Its own text tells, so that the answer changes together with the view. Without what is quoted, no name of the user's can
+be taken for that of a shard."""
 
 
 def attached_sql(plan: Plan) -> str:
@@ -85,6 +96,12 @@ def view_sql(table: Table) -> tuple[str, str]:
 def rows_name(table: Table) -> str:
     """The name of the view with the rows of a table, which no other table's has in any schema."""
     return f"{ROWS_PREFIX}{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+
+
+def rows_name_sql(schema: str, name: str) -> str:
+    """As `rows_name`, in SQL. schema, name: expressions for those of the table."""
+    quoted = [f"""'"' || replace({part}, '"', '""') || '"'""" for part in (schema, name)]
+    return f"'{ROWS_PREFIX}' || {quoted[0]} || '.' || {quoted[1]}"
 
 
 def view_name(table: Table) -> str:

@@ -15,7 +15,6 @@ from ..catalog.model import Catalog, Table
 from ..sql.constraints import indexed_columns
 from ..storage import duck, shard
 from ..transactions.writer import ShardWriter
-from ..types import quote_identifier
 from .names import shard_table
 
 _IN_SCHEMA = "database_name = $1 AND system.main.lower(schema_name) = system.main.lower($2)"
@@ -177,20 +176,23 @@ def unique_keys(connection: duck.Connection, table: Table) -> list[tuple[str, ..
 
 
 def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> dict[int, str]:
-    """The shards of the database that have an index of this (schema, name), each with its full name there."""
+    """The shards of the database that have an index of this (schema, name), each with its full name there.
+
+    Only the placements of its table count.
+    """
     found = duck.rows(
         connection,
-        "SELECT database_name, schema_name, index_name FROM system.main.duckdb_indexes()"
+        "SELECT database_name, schema_name, table_name, index_name FROM system.main.duckdb_indexes()"
         " WHERE system.main.lower(schema_name) = system.main.lower(?)"
         " AND system.main.lower(index_name) = system.main.lower(?)",
         list(name),
     )
-    known = {shard.alias(one.number): one.number for one in catalog.shards}
-    return {
-        known[database]: ".".join([database, quote_identifier(schema), quote_identifier(index)])
-        for database, schema, index in found
-        if database in known
-    }
+    homes: dict[int, str] = {}
+    for database, schema, owner, index in found:
+        number, table = shard.number_of(database), catalog.tables.get((schema.lower(), owner.lower()))
+        if number is not None and table is not None and number in table.placements:
+            homes[number] = shard.qualified(number, schema, index)
+    return homes
 
 
 def children_of(connection: duck.Connection, table: Table) -> list[str]:
