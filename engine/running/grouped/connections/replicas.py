@@ -3,6 +3,7 @@
 - A query of one group: another node, unless the session's reads are `strong`. It stays with one, its own if that keeps
   the group.
 - A query of several: commits are held at the primaries in any case. The nodes of each group take turns at large ones.
+Where some nodes of the group are in the zone of this one, only these are chosen.
 Promises: a node that is lost or behind fails no query: the primary reads in its place. At every level but `weak` a
 session never sees less of a group than it has seen or changed there.
 Leaves to others: the moment that is seen (`transactions/moments.py`), how a node knows that it is up to date
@@ -12,8 +13,9 @@ Leaves to others: the moment that is seen (`transactions/moments.py`), how a nod
 from __future__ import annotations
 
 import itertools
+import time
 import zlib
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -32,6 +34,8 @@ LARGE_BYTES = 32 << 20
 """From here on reading takes longer than bringing another node to the primary's moment does."""
 _WAITS = "SELECT 1"
 """A node waits before any query that it reads for another."""
+_ZONES_S = 5.0
+"""For so long it is taken for granted which nodes are in the zone of this one."""
 
 
 class ReadTurns:
@@ -45,13 +49,32 @@ class ReadTurns:
         return next(self._turns.setdefault(group, itertools.count())) % count
 
 
+class OwnZone:
+    """The nodes in the zone of this one; none if it has no zone. Of one database."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._nodes: Collection[str] = ()
+        self._until_s = float("-inf")
+
+    def preferred(self, nodes: Sequence[str]) -> Sequence[str]:
+        """Those of them that are in the zone; all if none is."""
+        cluster = self._gateway.cluster
+        if cluster is not None and time.monotonic() > self._until_s:
+            zones = {node.name: node.zone for node in cluster.nodes()}
+            self._nodes = {name for name, zone in zones.items() if zone and zone == zones.get(cluster.node)}
+            self._until_s = time.monotonic() + _ZONES_S
+        return [node for node in nodes if node in self._nodes] or nodes
+
+
 def in_turn(context: Context, sessions: GroupSessions, groups: Collection[str]) -> dict[str, str]:
     """The nodes that are next at a large query, by group; none where that is the primary."""
     chosen, cluster = {}, context.gateway.cluster
     for group in groups:
         nodes = sessions.replicas(group)
+        near = context.gateway.shared(OwnZone).preferred(nodes)
         # This node has the answer to merge besides: it gets every other turn of its own.
-        turns = [*nodes, *(node for node in nodes if cluster is None or node != cluster.node)]
+        turns = [*near, *(node for node in near if cluster is None or node != cluster.node)]
         if turns and (node := turns[context.gateway.shared(ReadTurns).next(group, len(turns))]) != nodes[0]:
             chosen[group] = node
     return chosen
@@ -62,8 +85,9 @@ def nearest(context: Context, sessions: GroupSessions, group: str) -> str | None
     nodes, cluster = sorted(sessions.replicas(group)), context.gateway.cluster
     if cluster is not None and cluster.node in nodes:
         return cluster.node
+    near = context.gateway.shared(OwnZone).preferred(nodes)
     session = context.connections.transactions.session
-    return nodes[zlib.crc32(session.encode()) % len(nodes)] if nodes else None
+    return near[zlib.crc32(session.encode()) % len(near)] if near else None
 
 
 def read_alone(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -12,6 +13,7 @@ import pytest
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.running.grouped.connections import replicas
 from duckraft.engine.running.grouped.transactions import moments
+from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.running.grouped.in_process import InProcess
 
 SUM = "SELECT sum(v) FROM t"
@@ -193,3 +195,27 @@ def test_weak_reads_go_on_without_a_primary_and_say_what_they_lack(session, home
         other.execute("SET consistency = 'weak'")
         assert other.execute(SUM).fetchall() == [(4500,)]
         assert ["part of a transaction" in notice.message for notice in other.take_notices()] == [True]
+
+
+def _in_zones(home, **zones: str) -> None:
+    """Have the database be at a node in the zone `east`, and others in these."""
+    cluster = home.gateway.cluster = FakeCluster()
+    for name, zone in zones.items():
+        cluster.members[name] = replace(cluster.members["n1"], name=name, zone=zone, is_primary=False)
+
+
+def test_one_group_is_read_in_the_own_zone(session, home, watched) -> None:
+    _in_zones(home, east3="east", west3="east", north3="east", east2="west")
+    for _ in range(8):
+        with home.session() as other:
+            other.execute("SET consistency = 'eventual'")
+            assert other.execute(ONE).fetchall() == [(7,)]
+    assert {node[-1] for node in watched.nodes(ONE)} == {"3"}
+
+
+@pytest.mark.usefixtures("large")
+def test_large_queries_leave_the_own_zone_only_for_groups_that_are_not_there(session, home, watched) -> None:
+    _in_zones(home, east2="east", west1="east", west2="west")
+    for _ in range(6):
+        assert session.execute(SUM).fetchall() == [(4500,)]
+    assert Counter(watched.nodes("SUM(v)")) == {"east2": 6, "": 6 + 2, "north2": 2, "north3": 2}
