@@ -49,6 +49,8 @@ class Database:
         gateway.open_session = self._session_beside
         if gateway.catalog.alerts.defined and gateway.transactions.cluster_log is None:
             gateway.alerts.start()  # A node begins when it serves.
+        if gateway.transactions.cluster_log is None:
+            self.resume_tasks()
 
     @classmethod
     def open(
@@ -111,6 +113,13 @@ class Database:
             self._sessions = [known for known in self._sessions if not known.closed]
             self._sessions.append(session)
             return session
+
+    def resume_tasks(self) -> None:
+        """Go on with those that move rows, if there are some and this is the primary. Raises errors.Error."""
+        if self.catalog.resharding.unfinished:
+            from .running.resharding.runner import Runners  # Late: few databases have any.
+
+            self.gateway.shared(Runners).wake()
 
     # The parts, whose methods are what admin statements call.
 
@@ -185,6 +194,7 @@ class Database:
     def close(self) -> None:
         """Close the sessions, write everything to the shard files, give the directory up. Closing twice is fine."""
         self.gateway.close_alerts()  # Before the lock is taken: it may be opening a session.
+        self.gateway.close_tasks()
         with self._lock:
             if not self._closed:
                 self._closed = True

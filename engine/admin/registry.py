@@ -13,11 +13,12 @@ from collections.abc import Sequence
 
 from ..errors import ProgrammingError
 from ..results.result import Result
+from ..sql.classify import classify
 from ..sql.lexer import Lexeme, significant
 from ..sql.words import Words
 from ..types import Column
 from .command import Call, Command, rows_result
-from .commands import access, alerts, cluster, elsewhere, kill, monitoring, server, shards, show
+from .commands import access, alerts, cluster, elsewhere, kill, monitoring, resharding, server, shards, show
 
 _HELP_COLUMNS = tuple(
     Column(name, "VARCHAR") for name in ("command", "grammar", "help", "example", "right_needed")
@@ -60,6 +61,7 @@ COMMANDS: tuple[Command, ...] = (
     ),
     *show.COMMANDS,
     *shards.COMMANDS,
+    *resharding.COMMANDS,
     *monitoring.COMMANDS,
     *kill.COMMANDS,
     *server.COMMANDS,
@@ -95,6 +97,8 @@ def command_of(sql: str) -> Command | None:
 
 def columns_of(sql: str) -> tuple[Column, ...]:
     """The columns of the rows that a statement of the kind ADMIN gives; none for most."""
+    if classify(sql).object_kind == "TASK":
+        return resharding.COLUMNS
     command = command_of(sql)
     return () if command is None else command.columns
 

@@ -8,7 +8,10 @@ Leaves to others: checksums, format numbers and files (`store.py`); the JSON of 
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from dataclasses import fields, is_dataclass
+from enum import StrEnum
+from functools import cache
+from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
 from ..access.codec import access_from_json, access_to_json
 from ..access.roles import Access
@@ -30,6 +33,7 @@ from .model import (
     Table,
     TableState,
 )
+from .resharding import Resharding
 
 _T = TypeVar("_T")
 
@@ -45,7 +49,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
         "version": catalog.version,
         "default_shards": catalog.default_shards,
         "shards": [_shard_to_json(shard) for shard in catalog.shards],
-        "tables": [_table_to_json(table) for _, table in sorted(catalog.tables.items())],
+        "tables": [table_to_json(table) for _, table in sorted(catalog.tables.items())],
         "definitions": [_definition_to_json(definition) for definition in catalog.definitions],
         "sequences": [_sequence_to_json(sequence) for sequence in catalog.sequences],
         "comments": [_comment_to_json(comment) for comment in catalog.comments],
@@ -68,12 +72,13 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
             if catalog.strays
             else {}
         ),
+        **({"resharding": _to_json(catalog.resharding)} if catalog.resharding != Resharding() else {}),
     }
 
 
 def catalog_from_json(value: Any) -> Catalog:
     """The catalog that `catalog_to_json` wrote. Raises MalformedCatalogError."""
-    tables = [_table_from_json(table) for table in _field(value, "tables", list)]
+    tables = [table_from_json(table) for table in _field(value, "tables", list)]
     return Catalog(
         database_id=_field(value, "database_id", str),
         version=_field(value, "version", int),
@@ -90,7 +95,40 @@ def catalog_from_json(value: Any) -> Catalog:
         prepares="prepares" in value,
         grouped={one.table.key: one for one in map(_grouped_from_json, _list_if_there(value, "grouped"))},
         strays=frozenset(map(_stray_from_json, _list_if_there(value, "strays"))),
+        resharding=_from_json(Resharding, value["resharding"]) if "resharding" in value else Resharding(),
     )
+
+
+def _to_json(value: Any) -> Any:
+    """A value of `resharding.py`: each of its classes is an object of its fields."""
+    if isinstance(value, Table):
+        return table_to_json(value)
+    if is_dataclass(value):
+        return {one.name: _to_json(getattr(value, one.name)) for one in fields(value) if one.init}
+    return list(map(_to_json, value)) if isinstance(value, tuple) else value
+
+
+def _from_json(kind: Any, value: Any) -> Any:
+    """What `_to_json` made a value of this type of."""
+    if kind is Table:
+        return table_from_json(value)
+    if is_dataclass(kind) and isinstance(kind, type) and isinstance(value, dict):
+        return kind(**{name: _from_json(inner, value.get(name)) for name, inner in _kinds_in(kind).items()})
+    if get_origin(kind) is tuple:
+        if isinstance(value, list):
+            return tuple(_from_json(get_args(kind)[0], item) for item in value)
+    elif issubclass(kind, StrEnum) and value in list(kind):
+        return kind(value)
+    elif _is(value, kind) or (kind is float and _is(value, int)):
+        return value
+    raise MalformedCatalogError(f"found {value!r} among its tasks, where a {kind.__name__} should be")
+
+
+@cache
+def _kinds_in(kind: Any) -> dict[str, Any]:
+    """The types of the fields that a class is made with."""
+    known = get_type_hints(kind, localns={"Table": Table})
+    return {one.name: known[one.name] for one in fields(kind) if one.init}
 
 
 def _access_from_json(value: Any) -> Access:
@@ -107,7 +145,8 @@ def _alerts_from_json(value: Any) -> AlertRules:
         raise MalformedCatalogError(f"its rules of alerts cannot be read: {error}") from None
 
 
-def _table_to_json(table: Table) -> dict[str, Any]:
+def table_to_json(table: Table) -> dict[str, Any]:
+    """A JSON object from which `table_from_json` makes an equal table."""
     return {
         "schema": table.schema,
         "name": table.name,
@@ -124,10 +163,13 @@ def _table_to_json(table: Table) -> dict[str, Any]:
             else {}
         ),
         **({"constraint_names": list(table.constraint_names)} if table.constraint_names else {}),
+        **({"layout": table.layout} if table.layout else {}),
+        **({"is_pinned": True} if table.is_pinned else {}),
     }
 
 
-def _table_from_json(value: Any) -> Table:
+def table_from_json(value: Any) -> Table:
+    """The table that `table_to_json` wrote. Raises MalformedCatalogError."""
     name = _field(value, "name", str)
     state = _field(value, "state", str)
     if state not in {known.value for known in TableState}:
@@ -150,18 +192,20 @@ def _table_from_json(value: Any) -> Table:
         replication=_field({"replication": "", **value}, "replication", str),  # Older catalogs have none.
         foreign_keys=tuple(_foreign_key_from_json(key) for key in _list_if_there(value, "foreign_keys")),
         constraint_names=_items(value, "constraint_names", str) if "constraint_names" in value else (),
+        layout=_field({"layout": 0, **value}, "layout", int),
+        is_pinned="is_pinned" in value,
     )
 
 
 def _grouped_to_json(one: GroupedTable) -> dict[str, Any]:
     made_by = {"made_by": list(one.made_by)} if one.made_by else {}
     change = {} if one.change is None else {"change": _grouped_change_to_json(one.change)}
-    return {"table": _table_to_json(one.table), "groups": list(one.groups), **made_by, **change}
+    return {"table": table_to_json(one.table), "groups": list(one.groups), **made_by, **change}
 
 
 def _grouped_from_json(value: Any) -> GroupedTable:
     return GroupedTable(
-        _table_from_json(_field(value, "table", dict)),
+        table_from_json(_field(value, "table", dict)),
         _items(value, "groups", str),
         _items(value, "made_by", str) if "made_by" in value else (),
         _grouped_change_from_json(value["change"]) if "change" in value else None,

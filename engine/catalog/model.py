@@ -17,6 +17,7 @@ from ..access.roles import RELATION, Access, Object
 from ..alerts.rules import AlertRules
 from ..errors import InternalError
 from ..types import Column, quote_identifier, quote_string
+from .resharding import Resharding
 
 if TYPE_CHECKING:
     from ..sharding import Strategy
@@ -69,7 +70,8 @@ class Table:
     version: the catalog version that last changed this table. replication: when a cluster acknowledges its changes, as
     the setting `replication_mode` says it; empty for what that setting says. foreign_keys: those that duckraft keeps.
     constraint_names: those that users gave the constraints that DuckDB keeps, but for NOT NULL, in their order; empty
-    for one without a name.
+    for one without a name. layout: the number of the layout (`Resharding`) that last gave its rows another place.
+    is_pinned: whether an ON clause has said which nodes keep it.
     """
 
     schema: str
@@ -83,6 +85,8 @@ class Table:
     replication: str = ""
     foreign_keys: tuple[ForeignKey, ...] = ()
     constraint_names: tuple[str, ...] = ()
+    layout: int = 0
+    is_pinned: bool = False
 
     @property
     def key(self) -> tuple[str, str]:
@@ -267,6 +271,19 @@ class Catalog:
     prepares: bool = False
     grouped: Mapping[tuple[str, str], GroupedTable] = field(default_factory=dict)
     strays: frozenset[Stray] = frozenset()
+    resharding: Resharding = field(default_factory=Resharding)
+
+    @property
+    def hiding_files(self) -> set[int]:
+        """Those with the shadow of a reference table: a text that runs there would take it for the table."""
+        shadows = (table for shadow in self.resharding.shadows for table in shadow.tables)
+        return {
+            file
+            for table in shadows
+            if table.key in self.tables and self.tables[table.key].is_reference
+            for file in table.placements
+            if file != REFERENCE_SHARD
+        }
 
     def table(self, schema: str, name: str) -> Table | None:
         """The READY table of this name, or None."""
@@ -343,6 +360,10 @@ class Catalog:
     def with_strays(self, strays: Iterable[Stray]) -> Catalog:
         """This catalog with others of these. No plan depends on them."""
         return replace(self, strays=frozenset(strays))
+
+    def with_resharding(self, resharding: Resharding) -> Catalog:
+        """This catalog with other tasks or shadows. No plan depends on them."""
+        return replace(self, resharding=resharding)
 
     def without_comments(self, kind: str, schema: str, name: str) -> Catalog:
         """This catalog without the comments on an object and on its columns, one version up."""

@@ -23,6 +23,7 @@ from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_
 from ..version import __version__
 from .codec import MalformedCatalogError, catalog_from_json, catalog_to_json
 from .model import Catalog
+from .resharding import Resharding
 
 FORMAT = 5
 """The format this program writes; it reads this one and those before it. 2 brought sequences and comments, 3 the logs
@@ -35,6 +36,10 @@ FORMAT_WITH_PREPARED = 6
 FORMAT_WITH_GROUPS = 8
 """That of a database with tables over groups of nodes, which earlier programs would lose; 7 had less of how they are
 defined."""
+
+FORMAT_WITH_TASKS = 9
+"""That of a database whose rows were given another place, or are to stay where an ON clause has put them: earlier
+programs look for shard i of a table in file i."""
 
 
 class CatalogStore:
@@ -84,7 +89,7 @@ class CatalogStore:
         except NewerFormatError as error:
             raise CatalogFileError(
                 f'catalog file "{self.path}" has format {error.found}; '
-                f"duckraft {__version__} reads formats up to {FORMAT_WITH_GROUPS}",
+                f"duckraft {__version__} reads formats up to {FORMAT_WITH_TASKS}",
                 hint="Upgrade duckraft to the version that wrote this database, or a later one.",
             ) from None
         return catalog
@@ -161,6 +166,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
+    if catalog.resharding != Resharding() or any(table.is_pinned for table in catalog.listed_tables()):
+        return FORMAT_WITH_TASKS
     if catalog.grouped or catalog.strays:
         return FORMAT_WITH_GROUPS
     return FORMAT_WITH_PREPARED if catalog.prepares else FORMAT
@@ -184,7 +191,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
         raise MalformedCatalogError("its checksum is wrong")
     if type(found) is not int or found < 1:
         raise MalformedCatalogError(f"its format is {found!r}")
-    if found > FORMAT_WITH_GROUPS:
+    if found > FORMAT_WITH_TASKS:
         raise NewerFormatError(found)
     # The checksum is over values: a blank that became a line break keeps it, and still says that something wrote here.
     if raw != _envelope(found, body):

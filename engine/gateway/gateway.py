@@ -87,6 +87,7 @@ class Gateway:
         self.catalogs = Catalogs(store, catalog)
         self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
         self.transactions.indexes_written = self.expression_indexes.written
+        self.transactions.layout = lambda: self.catalog.resharding.layout
         self.catalogs.on_roles = lambda: self.access.end_lost()
         self.shard_files = ShardFiles(directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)
@@ -95,6 +96,8 @@ class Gateway:
         """Opens a session for a role in which conditions of alerts are looked at; set by whoever has sessions."""
         self.open_session: Callable[[Client], PrimarySession] | None = None
         """Opens one more session on this database; set by whoever has sessions."""
+        self.close_tasks: Callable[[], None] = lambda: None
+        """Ends the threads that move rows; set by whoever has some."""
         self._alerts: AlertWatch | None = None
         self._alerts_lock = threading.Lock()
         self.has_foreign_functions = False

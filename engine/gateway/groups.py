@@ -90,9 +90,8 @@ class Groups(Protocol):
 
 
 def tables_in(catalog: Catalog, group: str) -> Sequence[str]:
-    """The tables that have shards in a group: while there are some, it cannot be dropped."""
-    return [
-        one.table.name
-        for one in catalog.grouped.values()
-        if group.lower() in (known.lower() for known in one.groups)
-    ]
+    """The tables that have shards in a group, or are on their way there: while there are some, it cannot be dropped."""
+    used = [(one.table.name, one.groups) for one in catalog.grouped.values()]
+    for task in catalog.resharding.unfinished:
+        used += [(name, (*task.groups, *task.wanted.groups)) for _, name in task.names]
+    return list(dict.fromkeys(name for name, groups in used if group.lower() in map(str.lower, groups)))

@@ -7,6 +7,7 @@ Leaves to others: what a value does (`running/settings.py` tells the session).
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
@@ -106,6 +107,16 @@ def _catalog_version(value: str) -> str:
     return value.lower()
 
 
+def _switches(value: str) -> str:
+    if re.fullmatch(r"any|[0-9]+-[0-9]+", value.lower()) is None:
+        raise ProgrammingError(
+            f'invalid value for "duckraft_switches": "{value}"',
+            sqlstate="22023",
+            hint="It is two numbers such as 3-7, or any.",
+        )
+    return value.lower()
+
+
 def _threshold(value: str) -> str:
     return "off" if value.lower() == "off" else shown(milliseconds(value, "slow_query_threshold"))
 
@@ -161,6 +172,13 @@ _ALL = (
         "any, a number",
         "At another version of the catalog, statements about rows are refused; nodes set it in groups",
         _catalog_version,
+    ),
+    OwnSetting(
+        "duckraft_switches",
+        "any",
+        "any, first-last",
+        "The same for the number of the last switch of a layout; nodes set it at the replicas of groups",
+        _switches,
     ),
     _duration("max_staleness", "5s", "The oldest change that a read with bounded consistency may lack"),
     _duration("failover_timeout", "10s", "How long a statement waits for a new primary"),

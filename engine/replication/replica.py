@@ -285,6 +285,7 @@ class Replica:
         if not self.is_primary:
             return
         self.is_primary = False
+        self.gateway.transactions.watches.end()
         self._end_changes()
         self.gateway.transactions.holds.forget()
         self.gateway.transactions.prepared.forget()

@@ -18,6 +18,7 @@ from ..monitoring.execution import Execution
 from ..sql.dialect import Dialect
 from ..sql.isolation import Isolation
 from ..sql.statement import Statement
+from . import switches
 
 if TYPE_CHECKING:
     from ..planner.cache import PlanCache
@@ -94,6 +95,11 @@ class Context:
         self.binding = "auto"
         self.catalog_version: int | None = None
         """On which its client relies; None for any."""
+        self.switches: range | None = None
+        """Of which the last one made here must be one; None for any."""
+        self.begun: tuple[int, Statement] | None = None
+        """The statement that runs, behind the number of the layout with which it began."""
+        self.connections.transactions.check_layout = partial(switches.check, self)
         self.allowed_joins: frozenset[JoinStrategy] | None = None
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED

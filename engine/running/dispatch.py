@@ -16,12 +16,12 @@ from ..sql import nesting
 from ..sql.classify import StatementKind
 from ..sql.isolation import Isolation
 from ..sql.statement import Statement
-from ..storage import duck
+from ..storage import duck, interruption
 from ..storage.rows import HANDED_IN
 from ..system_tables.filling import system_tables_in
 from ..system_tables.protection import check_target
 from ..types import Parameters
-from . import administering, explaining, fencing, local, locks, settings, truncating
+from . import administering, explaining, fencing, local, locks, settings, switches, truncating
 from .changing import changes, listed_rows, small_writes, temporary
 from .context import Context
 from .defining import definitions
@@ -62,6 +62,14 @@ def _change_roles(context: Context, statement: Statement, parameters: Parameters
     return change_roles(context, statement, parameters)
 
 
+def _administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if statement.object_kind != "TASK":
+        return administering.administer(context, statement, parameters)
+    from .resharding.statements import run as reshard
+
+    return reshard(context, statement, parameters)
+
+
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
     if context.gateway.groups is None and not context.gateway.catalog.grouped:
         return definitions.define(context, statement, parameters)
@@ -99,7 +107,7 @@ _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.ADVISORY: locks.advisory,
     StatementKind.ROW_LOCKS: _select_locking,
     StatementKind.ACCESS: _change_roles,
-    StatementKind.ADMIN: administering.administer,
+    StatementKind.ADMIN: _administer,
 }
 
 
@@ -112,17 +120,32 @@ _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement. Raises errors.Error."""
-    own = context.connections.transactions
-    if context.catalog_version is not None:
+    outer = context.begun
+    try:
+        while True:
+            try:
+                return _attempt(context, statement, parameters)
+            except switches.MovedError:
+                interruption.go_on()
+    finally:
+        context.begun = outer
+
+
+def _attempt(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement by the layout in force. Raises errors.Error; after MovedError its transaction goes on."""
+    own, resharding = context.connections.transactions, context.gateway.catalog.resharding
+    layout = switches.wait(context, statement) if resharding.closed else resharding.layout
+    context.begun = layout, statement
+    if context.catalog_version is not None or context.switches is not None:
         fencing.check(context, statement)
     try:
         temporary.keep_up(context)
         _settle_moment(context, statement)
-        cluster = context.gateway.cluster
-        if cluster is None or _is_for_groups(context, statement):
-            result = _run_here(context, statement, parameters)
-        else:
-            result = _run_in_cluster(context, cluster, statement, parameters)
+        if own.snapshots.is_held:
+            switches.check_snapshot(context, statement)
+        result = _run_anywhere(context, statement, parameters)
+    except switches.MovedError:
+        raise
     except BaseException as error:
         _fail(context, error)
         if isinstance(error, IntegrityError) and error.violated is None:
@@ -143,6 +166,28 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     transaction = own.explicit
     if result.streaming and transaction is not None:
         result.on_error = lambda error: _fail(context, error) if own.explicit is transaction else None
+    return result
+
+
+def _run_anywhere(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run it on the node where it belongs. A query takes no lock, so it is looked at afterwards: raises MovedError."""
+    gateway = context.gateway
+    layout = gateway.catalog.resharding.layout if context.begun is None else context.begun[0]
+    try:
+        if gateway.cluster is None or _is_for_groups(context, statement):
+            result = _run_here(context, statement, parameters)
+        else:
+            result = _run_in_cluster(context, gateway.cluster, statement, parameters)
+    except ProgrammingError:  # Its files may be gone.
+        if statement.kind is StatementKind.QUERY:
+            switches.check(context)
+        raise
+    if gateway.catalog.resharding.layout != layout and statement.kind is StatementKind.QUERY:
+        try:
+            switches.check(context)
+        except switches.MovedError:
+            result.close()
+            raise
     return result
 
 

@@ -13,6 +13,8 @@ from ..sql.statement import Statement
 from .context import Context
 
 SETTING = "duckraft_catalog_version"
+SWITCHES = "duckraft_switches"
+"""What replicas get in its place, which may be behind in all but where the rows are."""
 
 _CHANGED = "definitions have changed"
 _VERSION = "The version of the catalog is "
@@ -20,6 +22,7 @@ _ABOUT_ROWS = frozenset(
     {
         StatementKind.QUERY,
         StatementKind.ROW_LOCKS,
+        StatementKind.LOCK,
         StatementKind.INSERT,
         StatementKind.UPDATE,
         StatementKind.DELETE,
@@ -31,7 +34,13 @@ _ABOUT_ROWS = frozenset(
 
 def check(context: Context, statement: Statement) -> None:
     """Raise SerializationError if a statement is about rows, or begins what will be, and the catalog is another."""
-    version = context.gateway.catalog.version
+    catalog = context.gateway.catalog
+    version, switches = catalog.version, context.switches
+    if switches is not None and catalog.resharding.switch not in switches and statement.kind in _ABOUT_ROWS:
+        raise SerializationError(
+            "this replica and the node that asks it do not have the same layout",
+            hint="Send the statement again.",
+        )
     if context.catalog_version in (None, version):
         return
     begins = context.connections.transactions.explicit is None and statement.text.startswith(

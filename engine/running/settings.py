@@ -142,6 +142,11 @@ def _set_catalog_version(context: Context, value: str) -> None:
     context.catalog_version = int(value) if value.isdigit() else None
 
 
+def _set_switches(context: Context, value: str) -> None:
+    first, _, last = value.partition("-")
+    context.switches = range(int(first), int(last) + 1) if last else None
+
+
 def _seconds(name: str, value: str) -> float | None:
     return milliseconds(value, name) / 1000 or None
 
@@ -203,6 +208,7 @@ def _set_slow_query_values(context: Context, value: str) -> None:
 _EFFECTS: dict[str, Callable[[Context, str], None]] = {
     "duckraft_binding": _set_binding,
     "duckraft_catalog_version": _set_catalog_version,
+    "duckraft_switches": _set_switches,
     "statement_timeout": _set_statement_timeout,
     "lock_timeout": _set_lock_timeout,
     "transaction_timeout": _set_transaction_timeout,

@@ -72,6 +72,10 @@ class KeyType:
         """A value as an SQL expression that can be compared with `comparable_sql`."""
         return f"CAST({sql_literal(value)} AS {self.name})"
 
+    def literal_of(self, canonical: Any) -> str:
+        """A canonical form as `literal` gives its values. Raises DataError if no literal equals them all."""
+        return self.literal(canonical)
+
     def coerce(self, value: Value) -> Value:
         """The value of this type that equals a literal or parameter when DuckDB compares both; or CANNOT_TELL."""
         raise NotImplementedError
@@ -103,6 +107,11 @@ class IntegerType(KeyType):
         if self.name == "UBIGINT":
             return stable_hash.hash_unsigned_sql(column)
         return stable_hash.hash_integer_sql(column if self.name == "BIGINT" else f"{column}::BIGINT")
+
+    def literal_of(self, canonical: int) -> str:
+        return str(
+            bool(canonical) if self.name == "BOOLEAN" else canonical
+        )  # It may be out of the type's range.
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, bool):
@@ -201,6 +210,10 @@ class FloatType(KeyType):
     def hash(self, canonical: int) -> int:
         return stable_hash.hash_integer(canonical if canonical >= 0 else self._SIGN - canonical)
 
+    def literal_of(self, canonical: int) -> str:
+        bits = canonical if canonical >= 0 else self._SIGN - canonical
+        return self.literal(struct.unpack("<d", struct.pack("<Q", bits))[0])
+
     def hash_sql(self, column: str) -> str:
         # Adding zero turns −0.0 into 0.0.
         double = f"CASE WHEN system.main.isnan({column}) THEN 'nan'::DOUBLE ELSE {column}::DOUBLE + 0 END"
@@ -261,6 +274,9 @@ class TextType(KeyType):
     def literal(self, value: Value) -> str:
         return f"({sql_literal(value)})"
 
+    def literal_of(self, canonical: bytes) -> str:
+        return self.literal(canonical.decode())
+
     def coerce(self, value: Value) -> Value:
         if not isinstance(value, str) or (self.name == "BIT" and not re.fullmatch("[01]+", value)):
             return CANNOT_TELL
@@ -307,6 +323,9 @@ class UuidType(KeyType):
 
     def hash_sql(self, column: str) -> str:
         return stable_hash.hash_wide_sql(f"{column}::UHUGEINT", "UHUGEINT")
+
+    def literal_of(self, canonical: int) -> str:
+        return self.literal(UUID(int=canonical))
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and self._TEXT.fullmatch(value):

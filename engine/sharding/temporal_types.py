@@ -75,6 +75,9 @@ class DateType(_Calendar):
             return self.beyond(value)
         raise self.mismatch(value)
 
+    def literal_of(self, canonical: int) -> str:
+        return self.literal(_EPOCH.date() + timedelta(days=canonical))
+
     def hash_sql(self, column: str) -> str:
         below = f"system.main.least({column}, DATE '9998-12-31')"
         held = f"system.main.greatest({below}, DATE '0002-01-01') - DATE '1970-01-01'"
@@ -132,6 +135,9 @@ class TimestampType(_Calendar):
             return super().literal(value)
         return f"CAST({sql_literal(value)} AS {self.comparable_name})"
 
+    def literal_of(self, canonical: int) -> str:
+        return self.literal((_EPOCH_UTC if self.zoned else _EPOCH) + canonical * MICROSECOND)
+
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str):
             if not (self._ZONED_TEXT if self.zoned else self._TEXT).fullmatch(value):
@@ -173,6 +179,9 @@ class TimeType(KeyType):
     def literal(self, value: Value) -> str:
         return str(self.canonical(value))
 
+    def literal_of(self, canonical: int) -> str:
+        return str(canonical)
+
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return _parsed(time, value)
@@ -211,6 +220,9 @@ class ZonedTimeType(KeyType):
     def literal(self, value: Value) -> str:
         return str(self.canonical(value))
 
+    def literal_of(self, canonical: int) -> str:
+        return str(canonical)
+
     def coerce(self, value: Value) -> Value:
         return value if isinstance(value, time) and value.tzinfo is not None else CANNOT_TELL
 
@@ -241,6 +253,9 @@ class IntervalType(KeyType):
 
     def literal(self, value: Value) -> str:
         return f"{self.canonical(value)}::HUGEINT"
+
+    def literal_of(self, canonical: int) -> str:
+        return f"{canonical}::HUGEINT"
 
     def coerce(self, value: Value) -> Value:
         return value if isinstance(value, timedelta) else CANNOT_TELL

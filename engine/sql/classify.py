@@ -15,6 +15,7 @@ from enum import StrEnum
 from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .locking import may_lock_rows
+from .names import name_at
 
 
 class StatementKind(StrEnum):
@@ -96,6 +97,18 @@ _OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
 _OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
 """First words that begin an admin command with ALERT behind them, or with GLOBAL ALERT_WEBHOOK."""
 
+_BEGIN_OF_TASKS = {
+    **dict.fromkeys(("SPLIT", "REBALANCE", "CONFIRM", "REVERSE", "WAIT", "RESHARD"), ""),
+    **dict.fromkeys(("PAUSE", "RESUME", "CANCEL"), "TASK"),
+    "MERGE": "SHARDS",
+    "MOVE": "SHARD",
+    "ALTER": "TABLE",
+}
+"""First words of statements about where rows are, each with the word that must follow, if one must."""
+
+_OF_LAYOUTS = frozenset({"SHARD", "SHARDS", "REFERENCE", "COLOCATE", "ON", "MOVE"})
+"""What ALTER TABLE does that gives rows another place."""
+
 _SIMPLE = {
     "UPDATE": StatementKind.UPDATE,
     "DELETE": StatementKind.DELETE,
@@ -145,7 +158,7 @@ CATALOG_LISTS = frozenset(
         *("TRANSACTIONS", "LOCKS", "DEADLOCKS", "SESSIONS", "CLIENTS", "STATS", "POOLS", "WORKERS"),
         *("SETTINGS", "CONFIG", "STATE", "VERSION", "LISTS", "USERS", "ROLES", "GRANTS", "AUDIT"),
         *("MEMBERS", "LEADER", "PRIMARY", "REPLICAS", "REPLICATION", "GROUPS", "EVENTS", "CLUSTER"),
-        *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY"),
+        *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
     }
 )
@@ -166,7 +179,7 @@ OF_THE_MOMENT = frozenset(
         *("transactions", "locks", "deadlocks"),
         *("sessions", "clients", "progress", "stats", "pools", "state", "lists", "audit"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
-        *("group_replicas", "alerts", "alert_history"),
+        *("group_replicas", "alerts", "alert_history", "tasks"),
         *("statements", "statements_window", "slow_queries", "metrics"),
     }
 )
@@ -187,6 +200,8 @@ def classify(text: str) -> Classified:
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)
     first = lexemes[0].upper
+    if _is_about_tasks(lexemes):
+        return Classified(StatementKind.ADMIN, object_kind="TASK")
     if first in _OF_CLUSTERS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
         return Classified(StatementKind.ADMIN)
     if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
@@ -209,6 +224,25 @@ def classify(text: str) -> Classified:
     }.get(first)
     found = special(lexemes) if special is not None else Classified(StatementKind.QUERY)
     return Classified(_kind_of_query(text)) if found.kind is StatementKind.QUERY else found
+
+
+def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
+    """Whether it gives rows another place, or is about a task that does."""
+    first = lexemes[0].upper
+    if first not in _BEGIN_OF_TASKS:
+        return False
+    words = [lexeme.upper or lexeme.text for lexeme in lexemes[:12]]
+    if first == "MOVE" and len(words) < 4:
+        return False  # A cursor may be called so.
+    if first != "ALTER":
+        return _BEGIN_OF_TASKS[first] in ("", *words[1:2])
+    found = name_at(lexemes, 4 if words[2:4] == ["IF", "EXISTS"] else 2)
+    if words[1:2] != ["TABLE"] or found is None:
+        return False
+    action, *rest = words[found[1] :] or [""]
+    return action in _OF_LAYOUTS or (
+        action in ("ADD", "DROP") and rest[:2] in (["BOUND", "("], ["VALUES", "("])
+    )
 
 
 def _is_about_cluster(lexemes: list[Lexeme]) -> bool:

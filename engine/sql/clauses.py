@@ -68,6 +68,11 @@ class ShardClause:
     position: int = 1
 
     @property
+    def is_placed(self) -> bool:
+        """Whether it says which nodes keep the table."""
+        return bool(self.groups or self.nodes or self.on_all_nodes)
+
+    @property
     def is_silent(self) -> bool:
         """Whether nothing was said about how the table is sharded."""
         is_placed = bool(self.groups or self.nodes)
@@ -103,7 +108,7 @@ class CreateTable:
 
 def parse_create_table(text: str) -> CreateTable:
     """Take apart a statement that `classify` found to be CREATE TABLE. Raises ProgrammingError 42601."""
-    return _Parser(text).create_table()
+    return ClauseParser(text).create_table()
 
 
 def parse_replication(text: str, index: int) -> str:
@@ -111,15 +116,15 @@ def parse_replication(text: str, index: int) -> str:
 
     Raises ProgrammingError 42601.
     """
-    parser = _Parser(text, index)
+    parser = ClauseParser(text, index)
     mode = "" if parser.accept("DEFAULT") else parser.replication()
     if parser.current.text:
         raise parser.fail("the end of the statement")
     return mode
 
 
-class _Parser:
-    """A cursor over the lexemes of one statement."""
+class ClauseParser:
+    """A cursor over the lexemes of one statement. Its methods raise ProgrammingError (42601)."""
 
     def __init__(self, text: str, index: int = 0) -> None:
         self.text = text

@@ -21,6 +21,7 @@ from . import (
     sessions,
     settings,
     statements,
+    tasks,
 )
 from .table import SystemTable
 
@@ -36,6 +37,7 @@ OF_THIS_NODE: dict[str, SystemTable] = {
         *definitions.TABLES,
         *access.TABLES,
         *cluster.TABLES,
+        *tasks.TABLES,
         *alerts.TABLES,
         *statements.TABLES,
         *metrics.TABLES,

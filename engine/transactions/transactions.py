@@ -29,6 +29,7 @@ from .prepared import PreparedTransactions
 from .snapshots import Snapshots
 from .transaction import State, Transaction
 from .waiting import IfTaken, Locks
+from .watches import Watches
 
 if TYPE_CHECKING:
     from .commit_log import ClusterLog, CommitLog
@@ -60,6 +61,9 @@ class Transactions:
         self.holds = CommitHolds()
         self.locks = Locks(statement)
         self.snapshots = Snapshots()
+        self.watches = Watches()
+        self.layout: Callable[[], int] = lambda: 0
+        """Gives the number of the layout in force."""
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
         self.prepared = PreparedTransactions(self.locks, self.active)
@@ -296,6 +300,7 @@ class Transactions:
         shards: the numbers of those that it has changed. Others wait for its locks no longer, but take none there.
         In a cluster the replay applies it if it is committed after all, so here it is over.
         """
+        self.watches.end()
         if self.cluster_log is not None:
             self.roll_back(transaction)
             return
@@ -317,6 +322,8 @@ class Transactions:
             self.snapshots.changed(max(changed.values()), transaction.locked)
         if transaction.snapshot is not None:
             self.snapshots.let_go(transaction.snapshot)
+        for watch in self.watches.all:
+            watch.note(transaction.locked)
         if transaction.committed and transaction.on_committed is not None:
             transaction.on_committed()
         transaction.state = State.ENDED

@@ -33,10 +33,13 @@ from .groups.warming import warm_up
 from .links.links import Links
 from .member import ClusterMember, set_files_aside
 from .options import NodeOptions
+from .repeating import Repeating
 from .sessions import NodeSessions
 
 _HAND_OVER_S = 2.0
 _ROOM_S = 10.0
+_TASKS_S = 0.1
+"""How soon a node that has become the primary goes on with tasks: statements may wait at a fence of one."""
 _GROUP_REST_S = 0.2
 """For so long the replica of a group lets small commits gather: its node has other groups to work for."""
 _GROUP_ALERTS_S = 60.0
@@ -102,6 +105,9 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             running.callback(groups.close)
             member.data.replica.gateway.groups = groups
             running.callback(Settling(member.data.database).close)
+        if options.member.cluster is None:
+            running.callback(lambda: member.data.database.gateway.close_tasks())
+            running.callback(Repeating("tasks", member.data.database.resume_tasks, _TASKS_S).close)
         if options.member.cluster is not None:
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
             member.data.replica.pacing.rest_s = _GROUP_REST_S

@@ -20,7 +20,7 @@ _MONITORED = frozenset(
         *("statistics", "transactions", "locks", "deadlocks"),
         *("sessions", "clients", "progress", "stats", "pools", "audit", "settings"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
-        *("group_replicas", "alerts", "alert_history"),
+        *("group_replicas", "alerts", "alert_history", "tasks"),
         *("statements", "statements_window", "slow_queries", "metrics"),
     }
 )
@@ -48,6 +48,7 @@ _EXAMPLES = {
     "groups": "SHOW GROUPS WHERE primary_node IS NULL",
     "group_replicas": "SHOW GROUP_REPLICAS WHERE NOT in_sync",
     "events": "SHOW EVENTS WHERE event = 'primary' ORDER BY happened_at DESC LIMIT 5",
+    "tasks": "SHOW TASKS WHERE state <> 'done'",
     "alerts": "SHOW ALERTS WHERE state <> 'ok'",
     "alert_history": "SHOW ALERT_HISTORY WHERE event = 'fired'",
     "statements": "SHOW STATEMENTS ORDER BY total_ms DESC LIMIT 10",

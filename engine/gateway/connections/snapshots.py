@@ -54,6 +54,8 @@ class SessionSnapshots:
         """Writers that `hold_now` has begun anew, and that lack their changes until `catch_up`."""
         self.along: duck.Connection | None = None
         """One that `begin_snapshot` was given, and that is to see the same whenever a snapshot is held."""
+        self.layout = 0
+        """The number of the layout in force when the snapshots were taken that are held."""
         self._commits_seen = -1
 
     @property
@@ -194,6 +196,7 @@ class SessionSnapshots:
         with self._shared.gate.snapshot():
             self._begin_reading(self._connections.gateway, list(self._shared.stores))
         try:
+            self._connections.transactions.check_layout()
             yield
         except BaseException:
             self.end_reading()
@@ -350,6 +353,7 @@ class SessionSnapshots:
         """Take the snapshots of a transaction that reads everything as of one moment, unless it has them."""
         if self._held or transaction.snapshot is not None:
             return
+        self.layout = self._shared.layout()
         numbers = sorted(self._shared.stores)
         unwritten = {
             number: self._connections.shard(number) for number in numbers if number not in transaction.writers

@@ -84,6 +84,8 @@ class SessionTransactions:
         self.preparing = Preparing(self)
         self.after_commit: list[Callable[[], None]] = []
         """What is still to be done once the transaction is committed, outside of it."""
+        self.check_layout: Callable[[], None] = lambda: None
+        """Raises if the statement that runs was planned for rows that have moved since."""
 
     @property
     def explicit(self) -> Transaction | None:
@@ -241,6 +243,7 @@ class SessionTransactions:
             places = [(number, None) for number in target.shards] if target.keys is None else target.keys
             for number, key in places:
                 self.shared.lock(transaction, target.table, number, key, timeout_s=self.lock_timeout_s)
+        self.check_layout()  # The catalog's lock keeps no switch away that another primary has made.
         # A change of certain keys reads no other rows; where there is no shard key, it only adds some and reads none.
         is_certain = bool(targets) and all(target.keys is not None for target in targets)
         touched = {number for target in targets if target.table.strategy.key for number in target.shards}
@@ -266,6 +269,7 @@ class SessionTransactions:
                 transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE, timeout_s=self.lock_timeout_s
             )
             transaction.keeps_definitions = True
+            self.check_layout()
         transaction.has_looked = True
 
     # Savepoints
@@ -331,6 +335,7 @@ class SessionTransactions:
         try:
             transaction.check_may_write("changes of definitions")
             self.shared.locks.acquire(transaction.id, CATALOG, Mode.EXCLUSIVE, timeout_s=self.lock_timeout_s)
+            self.check_layout()
             yield
         finally:
             self.shared.roll_back(transaction)

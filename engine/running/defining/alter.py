@@ -197,14 +197,6 @@ def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] 
 def _check_alteration(connections: SessionConnections, table: Table, sql: str, rest: list[Lexeme]) -> None:
     """Refuse what the shards would do but must not. rest: what stands behind the table's name."""
     words = [lexeme.upper for lexeme in rest]
-    if words[:1] in (["SHARD"], ["REFERENCE"], ["COLOCATE"]):
-        name = quote_identifier(table.name)
-        raise NotSupportedError(
-            "ALTER TABLE cannot change how a table is sharded",
-            position=rest[0].start + 1,
-            hint=f"Write it anew: CREATE OR REPLACE TABLE {name} SHARD BY … AS FROM {name}."
-            " Constraints and defaults have to be given again.",
-        )
     key = {name.lower() for name in table.shard_key}
     named = next((lexeme for lexeme in rest[1:3] if lexeme.identifier.lower() in key), None)
     if words[:1] == ["ALTER"] and named is not None and {"TYPE", "COLLATE"} & set(words):
@@ -225,7 +217,7 @@ def _check_alteration(connections: SessionConnections, table: Table, sql: str, r
 def _cannot_change_key(table: Table, column: str) -> NotSupportedError:
     return NotSupportedError(
         f'column "{column}" is the shard key of "{table.name}": changing it would move rows to other shards',
-        hint=f"CREATE OR REPLACE TABLE {quote_identifier(table.name)} SHARD BY … AS SELECT … FROM the table itself.",
+        hint=f"ALTER TABLE {quote_identifier(table.name)} SHARD BY another column first.",
     )
 
 

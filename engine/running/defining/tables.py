@@ -138,16 +138,21 @@ def _new_table(
     if create.clause.colocate_with is not None:
         partners.insert(0, gateway.find_table(create.clause.colocate_with))
     beside = [partner for partner in partners if partner is not None]
+    # A table of this name that was dropped may have left its shadow.
+    shadows = (table for shadow in gateway.catalog.resharding.shadows for table in shadow.tables)
+    left = (table.placements for table in shadows if table.key == (schema.lower(), name.lower()))
+    avoided = gateway.catalog.hiding_files.union(*left)
     return Table(
         schema,
         name,
         shape.columns,
         shape.primary_key,
         strategy,
-        placements_for(strategy, gateway.catalog, beside=beside),
+        placements_for(strategy, gateway.catalog, beside=beside, avoided=avoided),
         TableState.CREATING,
         version=0,
         replication=replication,
+        is_pinned=create.clause.is_placed,
     )
 
 

@@ -227,6 +227,7 @@ def _write_rows(
                 )
 
     sizes: dict[str, int] = {}
+    context.connections.transactions.check_layout()
     context.connections.snapshots.begin_snapshot(connection)
     try:
         with one_moment(context, connection, tables):

@@ -19,6 +19,7 @@ from ...sql.explain import parse_explain
 from ...sql.lexer import significant
 from ...sql.literals import selects_literals
 from ...sql.locking import parse_row_locks
+from ...sql.resharding import parse_resharding
 from ...sql.sequences import draws
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
@@ -147,6 +148,9 @@ class Destinations:
             return (
                 Destination.PRIMARY
             )  # Whose rules are everybody's, and who looks at them; as it knows all tables.
+        if statement.object_kind == "TASK" and statement.kind is StatementKind.ADMIN:
+            # Who waits for a task does so here, where no failover ends that.
+            return Destination.HERE if parse_resharding(sql).waits else Destination.PRIMARY
         if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
             return Destination.HERE
         match statement.kind:

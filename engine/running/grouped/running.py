@@ -22,13 +22,14 @@ from ...types import Parameters
 from ..context import Context
 from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
+from ..switches import MovedError
 from .changes import changing, inserting, locking, merging
 from .changes.answering import change_here
 from .changes.feeding import run_fed
 from .changes.known_inserts import KnownInserts
 from .changes.numbering import check_may_draw
 from .connections.home import is_primary
-from .connections.outdated import OutdatedPlanError
+from .connections.outdated import MovedPlanError, OutdatedPlanError
 from .connections.sessions import GroupSessions, sessions_of
 from .definitions import altering, tables
 from .explaining import explain
@@ -128,6 +129,8 @@ def run(
         if statement.kind in _CHANGES:
             return _change(context, sessions, statement, parameters, found)
     except BaseException as error:
+        if _can_begin_anew(context, sessions, statement, error):
+            raise MovedError from None
         if not context.connections.transactions.can_go_back(error):
             sessions.roll_back()  # What is left of the transaction can only be rolled back here, too.
         if isinstance(error, Error) and error.sqlstate == "08006":
@@ -141,6 +144,28 @@ def run(
         f"{statement.kind.value.upper()} does not take a table over groups yet",
         hint="Queries, changes of rows and of definitions do.",
     )
+
+
+def _can_begin_anew(
+    context: Context, sessions: GroupSessions, statement: Statement, error: BaseException
+) -> bool:
+    """Whether a statement has only found that its tables have moved; then nothing is left of it."""
+    if not isinstance(error, MovedError | MovedPlanError):
+        return False
+    transaction = context.connections.transactions.current
+    has_taken_rows = isinstance(error, MovedPlanError) and HANDED_IN in statement.text
+    is_untouched = transaction is None or (
+        transaction.isolation.sees_anew and not sessions.planned.has_changed_rows
+    )
+    if has_taken_rows or not is_untouched:
+        if isinstance(error, MovedError):
+            sessions.roll_back()
+            raise SerializationError(error.message, hint="Run the transaction again from its beginning.")
+        return False
+    if transaction is None:
+        sessions.roll_back()
+    sessions.planned.forget()
+    return True
 
 
 def _needs_read_locks(context: Context, statement: Statement) -> bool:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, right_to_call
 from ...access.rights import Right
+from ...access.roles import RELATION
 from ...gateway.own_settings import OWN
 from ...sql.lexer import Lexeme, significant
+from ...sql.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
 from ...sql.statement import Statement
 from ..duckdb_settings import parts_of
 from .checker import Checker
@@ -72,9 +74,26 @@ def operate(checker: Checker, statement: Statement) -> None:
     checker.words(statement.text)
 
 
+def _resharding(checker: Checker, request: Request) -> None:
+    """Owners may change the layout of their tables, and steer its task. Who takes others along must OPERATE."""
+    catalog = checker.context.gateway.catalog
+    for expression in request.expressions:
+        checker.expressions(significant(expression), expression)
+    if request.verb is Verb.STEP or checker.principal.may(Right.OPERATE):
+        return  # Who serves a step looks at that.
+    task = catalog.resharding.task(request.numbers[0]) if request.verb in OF_TASKS else None
+    if task is None and (request.verb not in OF_ALTER or request.cascades):
+        checker.judge.require(Right.OPERATE)
+    for name in [request.table] if task is None else task.names:
+        checker.judge.owner(RELATION, name)
+
+
 def admin(checker: Checker, statement: Statement) -> None:
     from ...admin import registry
 
+    if statement.object_kind == "TASK":
+        _resharding(checker, parse_resharding(statement.text))
+        return
     command = registry.command_of(statement.text)
     if command is not None and command.right is not None:
         checker.judge.require(command.right)

@@ -148,6 +148,7 @@ class _Runner:
 
     def __init__(self, gateway: Gateway) -> None:
         self._connection = gateway.instance.cursor()
+        self._gateway = gateway
         self._transactions = gateway.transactions
         self._parsed = ParsedTexts(gateway)
 
@@ -168,6 +169,8 @@ class _Runner:
             self._connection, text, values, self._parsed.statement(self._connection, text)
         )
         rows = duck.guarded(connection.fetchall)
+        if lookup.catalog_version != self._gateway.catalog.version:
+            return None  # The rows may have got another place meanwhile.
         told = [column.type for column in columns_of(connection)]
         if told != [column.type for column in (lookup.key, *lookup.columns)]:
             return None

@@ -20,7 +20,7 @@ from duckraft.engine.dialects.edits import Edit, in_order
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.composed import Composed, in_statement
 from duckraft.engine.results.result import Result
-from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.declared_types import types_of_postgresql, written_types
 from duckraft.engine.sql.lexer import Kind
 from duckraft.engine.sql.names import folded, name_at
@@ -111,7 +111,7 @@ class AlterTable(Statement):
 def find_alter_table(state: ClientState, sql: str) -> Statement | None:
     """The ALTER TABLE in `sql`, if it has what only PostgreSQL knows. Raises errors.Error."""
     reader = Reader(sql)
-    if (reader.word(0), reader.word(1)) != ("ALTER", "TABLE"):
+    if (reader.word(0), reader.word(1)) != ("ALTER", "TABLE") or classify(sql).kind is StatementKind.ADMIN:
         return None
     found = name_at(reader.lexemes, 4 if (reader.word(2), reader.word(3)) == ("IF", "EXISTS") else 2)
     if found is None:

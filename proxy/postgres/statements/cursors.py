@@ -18,6 +18,7 @@ from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.results.opening import Always, WantsArrow
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS
+from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.lexer import Kind
 from duckraft.engine.sql.words import Words
 from duckraft.engine.types import Column, Parameters, Row
@@ -321,10 +322,12 @@ def find_declare(state: ClientState, sql: str) -> Statement:
     return Declare(state, name, query, holds=holds, binary="BINARY" in options)
 
 
-def find_fetch(state: ClientState, sql: str) -> Statement:
-    """FETCH, MOVE. Raises ProgrammingError."""
+def find_fetch(state: ClientState, sql: str) -> Statement | None:
+    """FETCH, MOVE; None for MOVE SHARD n, which is the engine's. Raises ProgrammingError."""
     words = Words(sql, _FETCH_USAGE)
     verb = words.name().upper()
+    if verb == "MOVE" and classify(sql).kind is StatementKind.ADMIN:
+        return None
     skipped, count, absolute = _amount(words)
     words.take_one("FROM", "IN")
     name = _name(words)

@@ -1,8 +1,8 @@
 """Keeps a node that has not heard of a new definition from sending rows where the old one had them.
 
-A table's rows go to other groups only by DROP or OR REPLACE, which the catalog has before any group changes. So a node
-tells each group at which version of that group's own catalog it was last certain to be up to date, and a group that has
-another one refuses. The node then catches up, and sends the statement again, or plans it anew.
+A table's rows go to other groups by a switch of its layout, by DROP or OR REPLACE, which the catalog has before any
+group changes. So a node tells each group at which version of that group's own catalog it was last certain to be up to
+date, and a group that has another one refuses. The node then catches up, and sends the statement again, or plans anew.
 Promises: nobody else is asked while no definition changes.
 Leaves to others: telling groups, and sending again (`sessions.py`), planning anew (`running.py`), refusing
 (`running/fencing.py`).
@@ -22,11 +22,16 @@ from ...holding import TURN_S, held
 if TYPE_CHECKING:
     from ....catalog.model import GroupedTable
     from ....gateway.gateway import Gateway
+    from ....results.result import Result
     from ...context import Context
 
 
 class OutdatedPlanError(SerializationError):
     """The rows of a table are in other groups than its statement was planned for. Nothing was sent there."""
+
+
+class MovedPlanError(OutdatedPlanError):
+    """It is the same table, so a transaction that has not used it yet can go on."""
 
 
 class ConfirmedVersions(dict[str, int]):
@@ -43,6 +48,8 @@ class PlannedTables:
         self._context = context
         self._of: object = None
         self._tables: list[GroupedTable] = []
+        self._changed_by: object = None
+        self._layout = 0
 
     @property
     def tables(self) -> list[GroupedTable]:
@@ -51,7 +58,25 @@ class PlannedTables:
 
     def add(self, tables: Iterable[GroupedTable]) -> None:
         """It is about these, too."""
+        if not self.tables:
+            self._layout = 0 if self._context.begun is None else self._context.begun[0]
         self._of, self._tables = self._context.execution, [*self.tables, *tables]
+
+    @property
+    def has_changed_rows(self) -> bool:
+        """Whether a group has said so to the statement."""
+        return self._changed_by is self._context.execution
+
+    def noted(self, result: Result) -> Result:
+        """A group has answered so."""
+        if result.rowcount > 0 and not result.tag.startswith("SELECT"):
+            self._changed_by = self._context.execution
+        return result
+
+    def check_if_moved(self) -> None:
+        """As `check`, if there was a switch: another session may have found that out, and confirmed the version."""
+        if self._context.gateway.catalog.resharding.layout != self._layout:
+            self.check()
 
     def forget(self) -> None:
         """It is planned anew."""
@@ -59,9 +84,15 @@ class PlannedTables:
 
     def check(self) -> None:
         """Raise OutdatedPlanError if the rows of one are elsewhere by now."""
-        grouped = self._context.gateway.catalog.grouped
+        catalog = self._context.gateway.catalog
         for one in self.tables:
-            now = grouped.get(one.table.key)
+            now = catalog.grouped.get(one.table.key)
+            table = catalog.table(*one.table.key) if now is None else now.table
+            if table is not None and table.layout > one.table.layout:
+                raise MovedPlanError(
+                    f'the rows of "{table.name}" have got another place since the statement was planned',
+                    hint="Run the transaction again from its beginning.",
+                )
             if now is None or (now.groups, now.table.strategy.to_json()) != (
                 one.groups,
                 one.table.strategy.to_json(),

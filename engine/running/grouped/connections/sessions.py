@@ -129,8 +129,11 @@ class GroupSessions:
             if told.get(name) != setting:
                 session.execute(statement(self._context, name, setting)).close()
                 told[name] = setting
+        self.planned.check_if_moved()
         if self._node is None and (self.planned.tables or fencing.SETTING in told):
             self._tell_version(group, session)
+        elif self.planned.tables:
+            self._tell_switches(group, session)
         self._context.connections.on_interrupt.add(self.stop)
 
     def _tell_version(self, group: str, session: PrimarySession) -> None:
@@ -141,6 +144,18 @@ class GroupSessions:
             self.planned.check()  # The node may have caught up since the statement was planned.
             session.execute(setting[0]).close()
             told[fencing.SETTING] = setting
+            if group in self._begun:
+                self._told_within.add(group)
+
+    def _tell_switches(self, group: str, session: PrimarySession) -> None:
+        """Have a replica refuse while it has the rows elsewhere than this node thinks. Raises errors.Error."""
+        catalog = self._context.gateway.catalog
+        first = max((one.table.layout for one in catalog.grouped.values() if group in one.groups), default=0)
+        setting = (f"SET {fencing.SWITCHES} = '{first}-{catalog.resharding.layout}'", None)
+        if self._told[group].get(fencing.SWITCHES) != setting:
+            self.planned.check()
+            session.execute(setting[0]).close()
+            self._told[group][fencing.SWITCHES] = setting
             if group in self._begun:
                 self._told_within.add(group)
 
@@ -199,7 +214,7 @@ class GroupSessions:
         while True:
             session = self.open(group)
             try:
-                return session.execute(sql, parameters, arrow=arrow)
+                return self.planned.noted(session.execute(sql, parameters, arrow=arrow))
             except OperationalError as error:
                 if (version := fencing.version_told(error)) is not None:
                     confirm(self._context, group, version)
@@ -222,7 +237,7 @@ class GroupSessions:
         self.still.discard(group)
         if group in self._told_within:
             self._told_within.discard(group)
-            self._told[group][fencing.SETTING] = _UNKNOWN
+            self._told[group][fencing.SETTING if self._node is None else fencing.SWITCHES] = _UNKNOWN
         session = self._sessions[group]
         if session.closed:
             self._left.pop(group, None)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from ....catalog.definition import Shape, check_keys
 from ....catalog.model import GroupedTable
-from ....errors import NotSupportedError
 from ....shards.definitions import default_name
 from ....sql.classify import StatementKind
 from ....sql.constraints import indexed_columns, is_of_table, items_of, unique_in
@@ -30,11 +29,6 @@ def check(one: GroupedTable, statement: Statement) -> None:
         keys = tuple(key for key in (_unique_key(item),) if key)
         if table.is_reference:
             check_steady(statement.text)
-    if [lexeme.upper for lexeme in rest[:1]] in (["SHARD"], ["REFERENCE"], ["COLOCATE"]):
-        raise NotSupportedError(
-            "ALTER TABLE cannot change how a table is sharded",
-            hint="Make another table over the groups, and fill it by INSERT INTO … SELECT.",
-        )
     check_keys(Shape((), (), keys), table.strategy, None)
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from ....admin.clustered import cluster_of
 from ....admin.replication import Replication
+from ....catalog.colocation import are_alike
 from ....coordination.cluster_settings import replicas_of
 from ....coordination.forming import new_groups
 from ....coordination.groups import GroupRecords
@@ -25,7 +26,9 @@ from ....system_tables.grouped import groups_of
 from ...context import Context
 
 if TYPE_CHECKING:
+    from ....catalog.model import Catalog, GroupedTable
     from ....gateway.gateway import Gateway
+    from ....sharding import Strategy
 
 _REPLICAS = 3
 """Of groups that somebody needs, while the cluster has no number of its own."""
@@ -51,7 +54,7 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     if clause.colocate_with is not None:
         return _beside(context, clause, clause.colocate_with, is_placed=places > 0)
     if places:
-        return _named(context, clause)
+        return named_groups(context, clause)
     groups, cluster = context.gateway.groups, context.gateway.cluster
     if made.temporary or clause.kind is None or groups is None or cluster is None:
         return ()
@@ -60,16 +63,30 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     names, shards = groups.names(), _shards(clause)
     if shards is None or shards >= len(names):
         return tuple(names)
-    chosen = _least_burdened(context.gateway, names)[:shards]
+    chosen = least_burdened(context.gateway, names)[:shards]
     return tuple(
         name for name in names if name in chosen
     )  # In one order, which puts equal keys in one group.
 
 
-def _named(context: Context, clause: ShardClause) -> tuple[str, ...]:
+def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
+    """Those that an ON clause means. Raises errors.Error."""
     if clause.on_all_nodes:
         return ()
     return _known(context, clause) if clause.groups else _of_nodes(context, clause)
+
+
+def parts_in(
+    catalog: Catalog, strategy: Strategy, groups: Sequence[str], beside: GroupedTable | None = None
+) -> tuple[str, ...]:
+    """The group of each part of a strategy: as a table has them that could be co-located, or else in turn.
+
+    beside: the one that COLOCATE WITH names.
+    """
+    for one in (*([] if beside is None else [beside]), *catalog.grouped.values()):
+        if set(one.groups) == set(groups) and strategy.key and are_alike(one.table.strategy, strategy):
+            return one.groups
+    return tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
 
 
 def _beside(
@@ -79,7 +96,7 @@ def _beside(
     other = context.gateway.find_grouped(name)
     theirs = () if other is None else tuple(groups_of(other))
     is_there = other is not None or context.gateway.find_table(name) is not None
-    if is_there and is_placed and set(_named(context, clause)) != set(theirs):
+    if is_there and is_placed and set(named_groups(context, clause)) != set(theirs):
         raise ProgrammingError(
             f'COLOCATE WITH puts the table where "{name[-1]}" is: on {", ".join(theirs) or "all nodes"}',
             sqlstate="42P17",
@@ -89,7 +106,7 @@ def _beside(
     return theirs
 
 
-def _least_burdened(gateway: Gateway, names: Sequence[str]) -> list[str]:
+def least_burdened(gateway: Gateway, names: Sequence[str]) -> list[str]:
     """The groups by their share of all bytes and of all work of the last minute, then by how many tables they have.
 
     Those that do not tell come last.

@@ -47,14 +47,14 @@ from ..connections.asking import DECISIONS
 from ..connections.sessions import GroupSessions, sessions_of
 from ..names.naming import find
 from ..names.own_types import written_out
-from .placing import groups_for
+from .placing import groups_for, parts_in
 from .replacing import finish_replacement, renaming
 from .showing import made_by
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
 
-_PARTS = 64
+PARTS = 64
 """Of all hashes, each group gets so many parts that lie between those of others. With one part, all its rows would have
 hashes that its own sharding puts on one shard."""
 
@@ -72,12 +72,17 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
         else:
             return created(None)
         if groups:
+            is_pinned = made.clause.is_placed
             made = replace(made, clause=replace(made.clause, groups=groups))
             _check(made)
             fill_system_tables(gateway, sql)
             with context.connections.transactions.defining(temporary=False), gateway.write_lock:
                 # Another session may have taken the name while this one waited.
-                return created(_create(context, made, parameters) if is_wanted(gateway, made) else None)
+                return created(
+                    _create(context, made, parameters, is_pinned=is_pinned)
+                    if is_wanted(gateway, made)
+                    else None
+                )
     strays = gateway.catalog.strays
     result = define(context, statement, parameters)
     if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
@@ -112,7 +117,7 @@ def _check_copies(made: CreateTable) -> None:
         )
 
 
-def _create(context: Context, made: CreateTable, parameters: Parameters) -> int | None:
+def _create(context: Context, made: CreateTable, parameters: Parameters, *, is_pinned: bool) -> int | None:
     """Make the table, and fill it if there is a query: the number of rows then."""
     gateway, groups = context.gateway, made.clause.groups
     schema, name = gateway.schema_and_name(made.name)
@@ -139,10 +144,12 @@ def _create(context: Context, made: CreateTable, parameters: Parameters) -> int 
         (),
         TableState.READY,
         gateway.catalog.version + 1,
+        is_pinned=is_pinned,
     )
     places = groups
     if strategy.kind != "reference":
-        places = tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
+        beside = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
+        places = parts_in(gateway.catalog, strategy, groups, beside)
     columns = made.columns_sql if made.query is None else column_list(shape.columns, shape.collations)
     definition = f"{in_groups(written_out(gateway, columns, is_columns=True))} {_within(strategy, shards)}"
     return _build(context, GroupedTable(table, places), definition, made, parameters)
@@ -277,7 +284,7 @@ def _count(made: CreateTable, *, has_key: bool) -> int | None:
     if kind in ("range", "directory", "reference") or made.clause.colocate_with is not None:
         return None
     is_hashed = kind in ("hash", "consistent hash") or (kind is None and has_key)
-    return count * _PARTS if is_hashed else count
+    return count * PARTS if is_hashed else count
 
 
 def _within(strategy: Strategy, shards: int | None) -> str:

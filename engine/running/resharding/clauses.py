@@ -1,0 +1,201 @@
+"""The layout that ALTER TABLE asks for by the clauses of CREATE TABLE. What they do not say stays as it is.
+
+Promises: a layout that comes out keeps every key and constraint of its tables; any other is refused with the reason.
+Leaves to others: what the clauses mean (`defining/shape.py`), whether all rows have a place (`planning.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...catalog.definition import Shape, check_keys
+from ...catalog.model import Table
+from ...catalog.resharding import Layout, TableKey
+from ...errors import NotSupportedError, ProgrammingError
+from ...sharding import Strategy
+from ...sharding.consistent import MAX_SHARDS
+from ...sql.clauses import CreateTable, ShardClause
+from ...sql.constraints import indexed_columns
+from ..changing.targets import WriteTargets
+from ..defining import shape
+from ..defining.foreign_keys import keys_to
+from ..grouped.definitions.placing import groups_for, parts_in
+from ..grouped.definitions.tables import PARTS
+from . import layouts, parts, planning
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from .sites import Sites
+
+_COUNTED = ("hash", "consistent hash", "spread")
+"""Strategies whose shards are alike, and only counted."""
+
+
+def together(sites: Sites, names: Sequence[TableKey]) -> Layout:
+    """The layout of tables and of all that foreign keys link to them, the first one first. Raises errors.Error."""
+    gateway, linked = sites.context.gateway, list(names)
+    for name in linked:
+        table = gateway.catalog.table(*name)
+        related = () if table is None else gateway.shared(WriteTargets).related(table)
+        linked += [other.key for other in related if other.key not in linked]
+    return layouts.layout_of(gateway.catalog, linked)
+
+
+def altered(sites: Sites, current: Layout, clause: ShardClause) -> Layout:
+    """The layout that clauses give tables. Raises errors.Error."""
+    gateway = sites.context.gateway
+    if clause.replication:
+        raise ProgrammingError(
+            "REPLICATION says nothing of where rows are",
+            sqlstate="42601",
+            hint="ALTER TABLE … SET REPLICATION changes it.",
+            position=clause.position,
+        )
+    plan = planning.described(sites, current, current)
+    is_placed = clause.is_placed
+    create = CreateTable(
+        False, False, False, (), plan.blueprints[0].columns_sql, 0, None, 0, True, clause, (0, 0)
+    )
+    groups = (
+        groups_for(sites.context, create) if is_placed or clause.colocate_with else layouts.groups_in(current)
+    )
+    _check_groups(clause, groups)
+    strategy = _strategy(sites, plan, replace(create, clause=replace(clause, groups=groups)))
+    _check_linked(plan, strategy, clause.position)
+    wanted = parts.with_strategy(current, strategy, _places(gateway, current, strategy, clause, groups))
+    is_counted = bool(groups) and strategy.kind in _COUNTED and clause.shards is not None
+    wanted = replace(wanted, group_shards=-(-(clause.shards or 0) // len(groups)) if is_counted else 0)
+    if set(plan.shards.values()) == {wanted.group_shards} and current.groups:
+        wanted = replace(wanted, group_shards=0)
+    beside = None if groups or clause.colocate_with is None else gateway.find_table(clause.colocate_with)
+    tables = (
+        replace(table, is_pinned=table.is_pinned or is_placed, placements=beside.placements if beside else ())
+        for table in wanted.tables
+    )
+    return replace(wanted, tables=tuple(tables))
+
+
+def movable(sites: Sites, wanted: Layout) -> Layout:
+    """A layout with each table behind those that it refers to. Raises NotSupportedError if they cannot move."""
+    catalog = sites.context.gateway.catalog
+    current = layouts.layout_of(catalog, [table.key for table in wanted.tables])
+    blueprints = planning.described(sites, current, wanted).blueprints
+    for table, blueprint in zip(current.tables, blueprints, strict=True):
+        if table.name.lower() in blueprint.parents:
+            raise _has_key(table, "refers to itself, and DuckDB takes such rows only one by one")
+        if table.foreign_keys or keys_to(catalog, table):
+            raise _has_key(table, "links it to another reference table")
+        if blueprint.parents and wanted.groups:
+            raise _has_key(table, "cannot be kept over groups")
+    return replace(wanted, tables=tuple(wanted.tables[number] for number in planning.in_order(blueprints)))
+
+
+def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strategy:
+    """That of the first table."""
+    context, clause, current = sites.context, create.clause, plan.source
+    table, blueprint, groups = current.tables[0], plan.blueprints[0], create.clause.groups
+    indexed = (
+        indexed_columns(f"CREATE INDEX i ON t {keys}") for _, unique, keys, _ in blueprint.indexes if unique
+    )
+    known = Shape(
+        table.columns, table.primary_key, (*blueprint.unique_keys, *indexed), generated=blueprint.generated
+    )
+    if clause.kind is None and clause.colocate_with is None:
+        if table.strategy.kind not in _COUNTED:
+            if clause.shards not in (None, table.strategy.shard_count):
+                raise ProgrammingError(
+                    f'the shards of "{table.name}" follow from {table.strategy.clause()}',
+                    sqlstate="42P17",
+                    hint="SPLIT SHARD and MERGE SHARDS change how many there are.",
+                    position=clause.position,
+                )
+            return table.strategy
+        clause = replace(clause, kind=table.strategy.kind, columns=table.shard_key)
+    if clause.colocate_with is not None:
+        is_keyed_so = len(table.shard_key) == len(_other(context.gateway, clause).shard_key)
+        columns = clause.columns or (table.shard_key if is_keyed_so else ())
+        clause = replace(clause, columns=columns, shards=None if groups else clause.shards)
+    elif clause.kind in _COUNTED:
+        clause = replace(clause, shards=_part_count(plan, clause))
+    strategy = shape.strategy_of(
+        context.gateway, context.connections.gateway, replace(create, clause=clause), known
+    )
+    check_keys(known, strategy, clause.position)
+    return strategy
+
+
+def _part_count(plan: planning.Plan, clause: ShardClause) -> int | None:
+    """Of a strategy that only counts them; None for the database's default."""
+    current, groups = layouts.strategy_of(plan.source), clause.groups
+    if not groups:
+        return clause.shards or (None if current.kind == "reference" else sum(plan.shards.values()))
+    if clause.kind == "spread":
+        return len(groups)
+    if plan.source.groups and current.kind == clause.kind and current.shard_count >= 4 * len(groups):
+        return current.shard_count
+    return min(len(groups) * PARTS, MAX_SHARDS)
+
+
+def _places(
+    gateway: Gateway, current: Layout, strategy: Strategy, clause: ShardClause, groups: Sequence[str]
+) -> Sequence[str]:
+    """The group of each part."""
+    if not groups or strategy.kind == "reference":
+        return groups
+    if clause.colocate_with is not None:
+        return gateway.catalog.grouped[_other(gateway, clause).key].groups
+    if strategy.shard_count < len(groups) and (clause.groups or clause.nodes):
+        raise _too_few(f"the strategy makes {strategy.shard_count} shards,", groups, clause)
+    if current.groups and strategy.to_json() == layouts.strategy_of(current).to_json():
+        return (
+            current.groups if set(groups) == set(current.groups) else parts.shared_out(current.groups, groups)
+        )
+    return parts_in(gateway.catalog, strategy, groups)
+
+
+def _other(gateway: Gateway, clause: ShardClause) -> Table:
+    """The table that COLOCATE WITH names. Raises ProgrammingError (42P01)."""
+    name = clause.colocate_with or ()
+    grouped = gateway.find_grouped(name)
+    other = gateway.find_table(name) if grouped is None else grouped.table
+    if other is None:
+        raise ProgrammingError(
+            f'table "{".".join(name)}" does not exist', sqlstate="42P01", position=clause.position
+        )
+    return other
+
+
+def _check_groups(clause: ShardClause, groups: Sequence[str]) -> None:
+    if len(set(groups)) < len(groups):
+        raise ProgrammingError("a group is named twice", sqlstate="42701", position=clause.position)
+    if clause.shards is not None and clause.shards < len(groups):
+        raise _too_few(f"SHARDS {clause.shards} are", groups, clause)
+
+
+def _too_few(what: str, groups: Sequence[str], clause: ShardClause) -> ProgrammingError:
+    return ProgrammingError(
+        f"{what} too few for {len(groups)} groups: each has one at least",
+        sqlstate="42P17",
+        hint="ON GROUPS (…) names fewer.",
+        position=clause.position,
+    )
+
+
+def _check_linked(plan: planning.Plan, strategy: Strategy, position: int) -> None:
+    """Tables go along by their own keys, so the first must keep its own."""
+    first, *others = plan.source.tables
+    if others and strategy.key != first.strategy.key:
+        raise NotSupportedError(
+            f'"{others[0].name}" is to stay co-located with "{first.name}", so both keep their shard keys',
+            hint="Leave CASCADE out, or drop the foreign key that links them.",
+            position=position,
+        )
+
+
+def _has_key(table: Table, why: str) -> NotSupportedError:
+    return NotSupportedError(
+        f'the rows of "{table.name}" cannot get another place: a foreign key {why}',
+        hint="Drop the foreign key first.",
+    )

@@ -1,0 +1,225 @@
+"""Carries out what the rules of a move ask, for one attempt of a task; and fills the shadows before they are compared.
+
+Promises: while clients are at work on any of the sites, the copy takes `SHARE` of the time and rests for the remainder.
+It never rests, and heeds nobody, behind a fence.
+Leaves to others: the rules (`resharding/rules.py`), the attempts (`runner.py`), the decision (`switching.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import astuple, replace
+from typing import TYPE_CHECKING, Any
+
+from ...catalog.resharding import Progress, Stage, Task, Trouble
+from ...errors import LockTimeoutError
+from ...groups.steps import HOME
+from ...resharding import steps
+from ...storage import duck
+from ...storage.arriving import arriving
+from ...storage.rows import unpacked
+from ...transactions.locks import Mode
+from ...transactions.transactions import CATALOG
+from . import layouts, switching, tasks
+from .site.copies import Piece
+from .site.shadows import changing_catalog
+
+if TYPE_CHECKING:
+    from .planning import Plan
+    from .sites import Sites
+
+SHARE = 0.25
+FENCE_S = 0.15
+"""How long a fence waits for open transactions at first; so long those wait that begin meanwhile."""
+_PATIENT_ROUNDS, _FENCE_MAX_S = 8, 5.0
+"""After each so many rounds in vain it waits twice as long, up to this: transactions may overlap for ever."""
+_DRAIN_S = 0.1
+_SAVE_S = 1.0
+_DIFFERING = """
+    SELECT bucket, (system.main.sum(rows) + system.main.abs(system.main.sum(side * rows))) // 2
+    FROM digests GROUP BY bucket
+    HAVING system.main.sum(side * rows) <> 0 OR system.main.sum(side * digest::HUGEINT) % 18446744073709551616 <> 0
+"""
+"""The buckets whose two sides differ, each with the rows of the larger one."""
+
+
+class Mover:
+    """Used by the thread of the task. rest: waits for so many seconds; raises SteeredError if the attempt is to end."""
+
+    def __init__(self, sites: Sites, task: Task, plan: Plan, rest: Callable[[float], object]) -> None:
+        self.task = task
+        self.move = plan.move
+        self._sites = sites
+        self._gateway = sites.context.gateway
+        self._plan = plan
+        self._rest = rest
+        self._fence: ExitStack | None = None
+        """What is held for HOME's."""
+        self._rounds = 0
+        """Of fences, in vain."""
+
+    def carry_out(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
+        """Ask what rules ask, to their end. Raises errors.Error."""
+        try:
+            return switching.carry_out(rules, self._ask)
+        finally:
+            self._let_go()
+
+    def fill(self) -> None:
+        """Copy the rows that are there, from where the task has come to. Raises errors.Error."""
+        plan, progress = self._plan, self.task.progress
+        parts = [
+            (site, leg, shard)
+            for leg in range(len(plan.blueprints))
+            for site in self.move.sources
+            for shard, stays in enumerate(plan.route(site).stays)
+            if stays is None or stays in plan.route(site).trimmed
+        ]
+        begun_at = saved_at = time.monotonic()
+        rows_before = progress.rows_done
+        while progress.part < len(parts):
+            piece_at = time.monotonic()
+            progress = self._fill_piece(*parts[progress.part], progress)
+            self.yield_to_clients(time.monotonic() - piece_at)
+            if (now := time.monotonic()) > saved_at + _SAVE_S:
+                rate = (progress.rows_done - rows_before) / (now - begun_at)
+                self.change(progress=replace(progress, rows_per_s=rate), trouble=Trouble())
+                saved_at = now
+        rate = (progress.rows_done - rows_before) / max(time.monotonic() - begun_at, 1e-3)
+        self.change(progress=replace(progress, rows_per_s=rate), stage=Stage.FOLLOWING, trouble=Trouble())
+
+    def yield_to_clients(self, worked_s: float) -> None:
+        """Rest after some work, if others need the nodes. Raises SteeredError."""
+        self._rest(worked_s * (1 / SHARE - 1) if self._sites.has_clients_at_work else 0.0)
+
+    def change(self, **fields: Any) -> None:
+        """Have the catalog say something else of the task. Raises errors.Error."""
+        self.task = tasks.update(self._gateway, self.task, lambda task: replace(task, **fields))
+
+    def _fill_piece(self, site: str, leg: int, shard: int, progress: Progress) -> Progress:
+        rows = self.move.piece_rows
+        end, pieces = self._sites.ask(site, "fill", leg, shard, progress.row, progress.end, rows)
+        for target in self.move.targets:
+            if mine := self._for(target, pieces):
+                self._sites.ask(target, "add", mine)
+        done = progress.rows_done + sum(Piece(*piece).rows for piece in pieces)
+        if progress.row + rows < end:
+            return replace(progress, rows_done=done, row=progress.row + rows, end=end)
+        return replace(progress, rows_done=done, part=progress.part + 1, row=0, end=-1)
+
+    def _for(self, site: str, pieces: Sequence[Any]) -> list[tuple[Any, ...]]:
+        """Those that are for a site, each with the number of its shard there as its cell."""
+        if site == HOME or self._plan.target.tables[0].is_reference:
+            return list(pieces)
+        shards = self._plan.strategy_in_groups(0).shard_count
+        first = layouts.groups_in(self._plan.target).index(site) * shards
+        mine = (piece for piece in map(Piece._make, pieces) if first <= piece.cell < first + shards)
+        return [tuple(piece._replace(cell=piece.cell - first)) for piece in mine]
+
+    def _ask(self, wanted: steps.Ask) -> object:
+        ask = self._sites.ask
+        if self._fence is None and not isinstance(wanted, steps.Claim | steps.Unfence):
+            self._rest(0.0)
+        match wanted:
+            case steps.Claim(site):
+                ask(site, "claim", self._plan.route(site).packed())
+            case steps.Take(site):
+                taken = ask(site, "take").items()
+                return {family: None if keys is None else frozenset(keys) for family, keys in taken}
+            case steps.Compare(scope, bits):
+                return self._compare(scope, bits)
+            case steps.Read(site, scope, most_rows):
+                return ask(site, "read", astuple(scope), most_rows)
+            case steps.Write(site, scope, pieces):
+                ask(site, "write", astuple(scope), self._for(site, pieces))
+            case steps.Fence(site):
+                return self._has_fenced(site)
+            case steps.Unfence(site):
+                try:
+                    ask(site, "unfence")
+                finally:
+                    if site == HOME:
+                        self._let_go()
+            case steps.Decide():
+                self.task = switching.decide(self._sites, self.task, self._plan)
+            case _:
+                self._back_off()
+        return None
+
+    def _has_fenced(self, site: str) -> bool:
+        timeout_s = min(FENCE_S * 2 ** (self._rounds // _PATIENT_ROUNDS), _FENCE_MAX_S)
+        in_the_way = (
+            self._fence_home(timeout_s) if site == HOME else self._sites.ask(site, "fence", timeout_s)
+        )
+        if in_the_way:
+            self._rounds += 1
+            if site == HOME:
+                self._sites.ask(HOME, "unfence")
+            if self._rounds % _PATIENT_ROUNDS == 3:
+                where = "" if site == HOME else f' in group "{site}"'
+                self.change(trouble=Trouble(f"the switch waits for a transaction{where}: {in_the_way}"))
+        return not in_the_way
+
+    def _fence_home(self, timeout_s: float) -> str:
+        """Gives who is in the way, or an empty text."""
+        switching.check_definitions(self._sites, self.task, self._plan)
+        if self._rounds and self._plan.source.groups:
+            # A transaction that has changed one group and meets the fence of another would keep the first from being
+            # fenced. So let none begin, and those end that have.
+            self._sites.ask(HOME, "close")
+            time.sleep(_DRAIN_S)
+        locks, session = (
+            self._gateway.transactions.locks,
+            self._sites.context.connections.transactions.session,
+        )
+        with ExitStack() as held:
+            held.enter_context(changing_catalog(self._gateway))  # First: an export has it for long.
+            if any(task.stage is Stage.SWITCHING for task in self._gateway.catalog.resharding.tasks):
+                return "another task is switching"
+            try:
+                locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
+            except LockTimeoutError as error:
+                return error.detail or error.message
+            held.callback(locks.release, session, CATALOG)
+            self._fence = held.pop_all()
+        return ""
+
+    def _let_go(self) -> None:
+        fence, self._fence = self._fence, None
+        if fence is not None:
+            fence.close()
+
+    def _back_off(self) -> None:
+        self._rest(min(0.2 * (1 + self._rounds), 5.0))
+
+    def _compare(self, scope: steps.Scope, bits: int) -> Mapping[int, int]:
+        def digests(sites: Sequence[str], *, of_shadows: bool) -> list[bytes]:
+            asked = (astuple(scope), bits, of_shadows)
+            return [stream for site in sites for stream in self._sites.ask(site, "digests", *asked)]
+
+        there, targets = digests(self.move.sources, of_shadows=False), self.move.targets
+        is_copied = self._plan.target.tables[0].is_reference
+        differing: dict[int, int] = {}
+        for sites in [(site,) for site in targets] if is_copied else [targets]:
+            differing |= self._differing(there, digests(sites, of_shadows=True))
+        return differing
+
+    def _differing(self, there: Sequence[bytes], arrived: Sequence[bytes]) -> dict[int, int]:
+        """Raises errors.Error."""
+        import pyarrow as pa
+
+        batches = [
+            batch.append_column("side", pa.repeat(side, batch.num_rows))
+            for side, streams in ((1, there), (-1, arrived))
+            for stream in streams
+            for batch in unpacked(stream)
+        ]
+        if not batches:
+            return {}
+        with (
+            self._gateway.asking(about_rows=False) as connection,
+            arriving(connection, "digests", batches[0].schema, batches),
+        ):
+            return dict(duck.rows(connection, _DIFFERING))

@@ -1,0 +1,230 @@
+"""The threads that see tasks through, one for each, in the process that is the primary of the home database.
+
+All that a task must remember is in the catalog, so whoever is the primary next goes on with it. One task copies at a
+time, the oldest first.
+Promises: a task ends, unless a group that it needs stays away or somebody pauses it. An error that will not pass ends
+it with its tables as they were.
+Leaves to others: each stage (`preparing.py`, `mover.py`, `switching.py`).
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, cast
+
+from ...catalog.resharding import UNDECIDED, Layout, Outcome, Stage, Task, Trouble
+from ...errors import Error, InternalError, NoShardError
+from ...gateway.sessions import Client
+from ...resharding import rules
+from ...threads import start_thread
+from . import layouts, planning, preparing, switching, tasks
+from .mover import Mover
+from .site.routes import is_outdated
+from .sites import Sites
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+
+log = logging.getLogger("duckraft.tasks")
+
+_LOOK_S = 0.02
+_FOLLOW_S = 1.0
+"""How often the old side catches up while a task can be reversed."""
+_PASSING = ("08", "40", "55", "57")
+"""Classes of errors that come of other nodes and sessions."""
+_TRIES = 5
+"""So often in a row any other error ends an attempt before it ends the task."""
+
+
+class Runners:
+    """Those of one database. Safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._threads: dict[int, tuple[threading.Thread, _Runner]] = {}
+        self._lock = threading.Lock()
+        self._closing = threading.Event()
+        gateway.close_tasks = self.close
+
+    def wake(self) -> None:
+        """Have a thread for each task that is unfinished, if this is the primary. Raises errors.Error."""
+        with self._lock:
+            if self._closing.is_set() or not _is_primary(self._gateway):
+                return
+            self._threads = {number: one for number, one in self._threads.items() if one[0].is_alive()}
+            for task in self._gateway.catalog.resharding.unfinished:
+                if task.number not in self._threads:
+                    runner = _Runner(self._gateway, task.number, self._closing)
+                    thread = start_thread(runner.run, name=f"duckraft-task-{task.number}", daemon=True)
+                    self._threads[task.number] = thread, runner
+
+    def close(self) -> None:
+        """End them; their tasks stay as they are."""
+        with self._lock:
+            self._closing.set()
+        for thread, runner in self._threads.values():
+            while thread.is_alive():
+                runner.cancel()
+                thread.join(0.1)
+
+
+class _Runner:
+    def __init__(self, gateway: Gateway, number: int, closing: threading.Event) -> None:
+        if gateway.open_session is None:
+            raise InternalError("a database whose tasks run has sessions")
+        self._gateway = gateway
+        self._number = number
+        self._closing = closing
+        self._failures = 0
+        node = (
+            "" if gateway.cluster is None else gateway.cluster.node
+        )  # Its statements are sent nowhere else.
+        self._session = cast("Any", gateway.open_session(Client(node=node, application="task")))
+        self._sites = Sites(self._session.context, self._session.execute, number)
+
+    def cancel(self) -> None:
+        """Stop what it runs. Any thread may call it."""
+        self._session.cancel()
+
+    def run(self) -> None:
+        with self._session:
+            while (task := self._task()) is not None:
+                try:
+                    self._take_on(task)
+                    self._failures = 0
+                except tasks.SteeredError:
+                    continue
+                except Exception as error:
+                    failure = error if isinstance(error, Error) else InternalError(repr(error))
+                    if self._task() is not None:
+                        log.info("task %d: %s", task.number, failure.message, exc_info=failure is not error)
+                        with suppress(Error):
+                            self._after(failure)
+                        self._closing.wait(min(0.05 * 2**self._failures, 2.0))
+                        self._failures = min(self._failures + 1, 2 * _TRIES)
+
+    def _task(self) -> Task | None:
+        """It as it is now; None if this thread has nothing to do for it any more."""
+        task = self._gateway.catalog.resharding.task(self._number)
+        is_ours = not self._closing.is_set() and _is_primary(self._gateway)
+        return task if is_ours and task is not None and task.stage is not Stage.ENDED else None
+
+    def _take_on(self, task: Task) -> None:
+        match task.stage:
+            case Stage.PLANNING if task.is_paused or self._has_to_queue(task):
+                self._closing.wait(_LOOK_S)
+            case Stage.PLANNING:
+                preparing.prepare(self._sites, task)
+            case Stage.SWITCHING:
+                switching.finish(self._sites, task)
+            case Stage.CLEANING:
+                preparing.drop(self._sites, task)
+                tasks.update(self._gateway, task, _cleaned)
+            case Stage.REVERSIBLE if _has_expired(task):
+                tasks.update(self._gateway, task, lambda now: _unless_reversing(now, Stage.CLEANING))
+            case _:
+                self._attempt(task)
+
+    def _has_to_queue(self, task: Task) -> bool:
+        return any(
+            other.number < task.number
+            and (
+                (other.stage in UNDECIDED and not other.is_paused)
+                or not set(other.names).isdisjoint(task.names)
+            )
+            for other in self._gateway.catalog.resharding.unfinished
+        )
+
+    def _attempt(self, task: Task) -> None:
+        """Copy, follow and switch; or keep the old side up to date, and switch back if that is asked for."""
+        sites, is_back = self._sites, task.stage is Stage.REVERSIBLE
+        sites.epoch, sites.checked_version = tasks.next_epoch(self._gateway), -1
+        source = layouts.layout_of(self._gateway.catalog, task.names)
+        plan = planning.described(sites, source, task.target)
+        plan = replace(plan, kept=() if is_back else task.kept, progress=task.progress)
+        mover: Mover = Mover(sites, task, plan, lambda duration_s: self._rest(mover.task, duration_s))
+        mover.carry_out(rules.claim(mover.move))  # Also for one that is paused: it may have left fences.
+        while self._rest(task, 0.0, may_be_paused=True).is_paused:
+            self._closing.wait(10 * _LOOK_S)
+        switching.check_definitions(sites, task, plan)
+        if task.stage is Stage.COPYING:
+            mover.fill()
+        elif is_back:
+            self._idle(
+                mover, _FOLLOW_S
+            )  # A program that has opened the database for one statement is gone by then.
+        mover.carry_out(rules.catch_up(mover.move))
+        while is_back and not self._idle(mover, _FOLLOW_S):
+            switching.check_definitions(sites, task, plan)
+            begun_at = time.monotonic()
+            mover.carry_out(rules.follow(mover.move))
+            self._failures = 0
+            mover.yield_to_clients(time.monotonic() - begun_at)
+        mover.carry_out(rules.switch(mover.move))
+
+    def _idle(self, mover: Mover, duration_s: float) -> bool:
+        """Wait, unless the task is to be reversed; whether it is."""
+        ends_at = time.monotonic() + duration_s
+        while not (now := self._rest(mover.task, 0.0)).is_reversing and time.monotonic() < ends_at:
+            self._closing.wait(5 * _LOOK_S)
+        mover.task = now
+        return now.is_reversing
+
+    def _rest(self, task: Task, duration_s: float, *, may_be_paused: bool = False) -> Task:
+        """Wait, and give the task as it is then. Raises SteeredError as soon as it is to do something else."""
+        ends_at = time.monotonic() + duration_s
+        while True:
+            now = self._task()
+            if now is None or now.stage is not task.stage or now.is_reversing < task.is_reversing:
+                raise tasks.SteeredError
+            if (now.is_paused and not may_be_paused) or _has_expired(now):
+                raise tasks.SteeredError
+            if time.monotonic() >= ends_at:
+                return now
+            self._closing.wait(min(5 * _LOOK_S, ends_at - time.monotonic()))
+
+    def _after(self, error: Error) -> None:
+        """An attempt has failed. Raises errors.Error."""
+        task = self._task()
+        if task is None:
+            return
+        trouble = Trouble(error.message, error.sqlstate, error.hint or "")
+        is_certain = isinstance(error, NoShardError) or error.sqlstate in (NoShardError.sqlstate, "0A000")
+        will_pass = error.sqlstate.startswith(_PASSING) or (self._failures < _TRIES and not is_certain)
+        changes: dict[str, Any] = {"trouble": Trouble(error.message)}
+        if task.stage in UNDECIDED and is_outdated(error):
+            changes = {"stage": Stage.PLANNING}
+        elif task.stage in UNDECIDED and not will_pass:
+            changes = {"stage": Stage.CLEANING, "outcome": Outcome.FAILED, "trouble": trouble}
+        elif task.stage is Stage.REVERSIBLE and (is_outdated(error) or error.sqlstate == "42P01"):
+            gone = Trouble("the old side is given up, since a definition has changed", "55000")
+            changes = {"stage": Stage.CLEANING, "is_reversing": False, "trouble": gone}
+        elif task.stage is Stage.REVERSIBLE and not will_pass:
+            changes = {"is_paused": True, "is_reversing": False, "trouble": trouble}
+        tasks.update(self._gateway, task, lambda now: replace(now, **changes))
+
+
+def _is_primary(gateway: Gateway) -> bool:
+    return gateway.cluster is None or gateway.cluster.is_primary
+
+
+def _has_expired(task: Task) -> bool:
+    is_waiting = task.stage is Stage.REVERSIBLE and not task.is_reversing
+    return is_waiting and time.time() > task.switched_at + task.reversible_s
+
+
+def _unless_reversing(task: Task, stage: Stage) -> Task:
+    return task if task.is_reversing else replace(task, stage=stage)
+
+
+def _cleaned(task: Task) -> Task:
+    """Behind a detour it begins anew."""
+    task = replace(task, target=Layout(), kept=(), groups=(), is_detour=False)
+    if task.outcome is Outcome.OPEN:
+        return replace(task, stage=Stage.PLANNING)
+    trouble = task.trouble if task.trouble.sqlstate else Trouble()
+    return replace(task, stage=Stage.ENDED, wanted=Layout(), trouble=trouble, is_paused=False)

@@ -1,0 +1,235 @@
+"""Rows are read from the tables of a database, and written into its shadows, each in pieces for one cell.
+
+Promises: a piece has every value as it was. What is written goes into the log as values and no hash of DuckDB's, which
+another version might work out otherwise.
+Leaves to others: which rows (`routes.py`), whether the one who asks may (`requests.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ....shards.names import shard_table, table_on
+from ....storage import duck, settings
+from ....storage.operations import Operation, apply
+from ....storage.rows import ROWS_NAME, Rows, arrow_carries, arrow_rows, rows_of, without_views
+from ....transactions.prepared import ON_MOST_NODES
+from ....types import quote_identifier
+from ...changing.job import SHARD
+from ...changing.scatter import scatter
+from .routes import KEPT_PLACE, NO_PLACE, Leg, Route, outdated, placeless
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from ....catalog.model import Table
+    from ....resharding.steps import Scope
+    from ....transactions.writer import ShardWriter
+    from ...context import Context
+
+_BATCH_ROWS = 122_880
+
+
+class Piece(NamedTuple):
+    """Rows of the table of a leg that have one cell. format, data: as in `Rows`."""
+
+    leg: int
+    cell: int
+    rows: int
+    format: Any
+    data: bytes
+
+
+class Copies:
+    """For one request. live: by leg, the table here; none if they are elsewhere. files: by shard of the shadows, the
+    file of each that is not kept. check: raises unless these are still so.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        route: Route,
+        live: Sequence[Table],
+        files: Mapping[int, int],
+        check: Callable[[], object],
+    ) -> None:
+        self._context = context
+        self._route = route
+        self._live = live
+        self._files = files
+        self._check = check
+
+    def fill(self, number: int, shard: int, row: int, end: int, rows: int) -> tuple[int, list[Piece]]:
+        """The rows of one shard from a number on; in front, the number at which those end that were there at first.
+
+        end: that number, or -1 if it is not known yet. A checkpoint may give rows other numbers: some are missed then.
+        """
+        leg, name = self._route.legs[number], shard_table(self._live[number], shard)
+        has_numbers = all(column.name.lower() != "rowid" for column in leg.table.columns)
+        with self._reading() as connection:
+            if end < 0:
+                counted = "coalesce(system.main.max(rowid) + 1, 0)" if has_numbers else "count(*)"
+                end = duck.rows(connection, f"SELECT {counted} FROM {name}")[0][0]
+            last = min(row + rows, end)
+            source, where = name, f"rowid >= {row} AND rowid < {last}"
+            if not has_numbers:
+                source, where = f"(FROM {name} LIMIT {last - row} OFFSET {row})", "true"
+            return end, self._pieces(connection, number, self._select(leg, shard, source, where))
+
+    def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
+        """As `steps.Read`."""
+        pieces: list[Piece] = []
+        limit = "" if most_rows is None else f" LIMIT {most_rows + 1}"
+        with self._reading() as connection:
+            for number in self._route.families[scope.family]:
+                leg, table = self._route.legs[number], self._live[number]
+                where, shards = leg.within(scope), range(len(table.placements))
+                selects = [self._select(leg, shard, shard_table(table, shard), where) for shard in shards]
+                pieces += self._pieces(connection, number, " UNION ALL ".join(selects) + limit)
+        return None if most_rows is not None and sum(one.rows for one in pieces) > most_rows else pieces
+
+    def digests(self, scope: Scope, bits: int, *, of_shadows: bool) -> list[bytes]:
+        """Arrow streams of (bucket, rows, digest) for the rows that travel, or for those that have arrived."""
+        selects = []
+        for number in self._route.families[scope.family]:
+            leg = self._route.legs[number]
+            head = f"SELECT {leg.bucket_sql(bits)} AS bucket, {leg.digest_sql} AS digest FROM"
+            for name, travels in self._shadows(leg) if of_shadows else self._sources(number):
+                selects.append(f"{head} {name} WHERE {leg.within(scope)} AND {travels}")
+        total = f"(system.main.sum(digest) & {(1 << 64) - 1})::UBIGINT"
+        query = f"SELECT bucket, count(*) AS rows, {total} AS digest FROM ({' UNION ALL '.join(selects)}) GROUP BY 1"
+        with self._reading() as connection:
+            return [rows.data for rows in rows_of(connection, query, ())]
+
+    def write(self, scope: Scope | None, pieces: Sequence[Piece]) -> None:
+        """Put pieces in the place of the rows of a scope, or for None beside what is there. Their cells are shards."""
+        legs = () if scope is None else self._route.families[scope.family]
+        if scope is not None and len(legs) == 1:
+            self._commit(self._deletes(legs[0], scope), pieces)
+            return
+        # DuckDB checks a foreign key against what was there when the transaction began.
+        for number in reversed(legs):
+            if scope is not None:
+                self._commit(self._deletes(number, scope), ())
+        for number in sorted({piece.leg for piece in pieces}):
+            self._commit([], [piece for piece in pieces if piece.leg == number])
+
+    def _sources(self, number: int) -> list[tuple[str, str]]:
+        leg, table = self._route.legs[number], self._live[number]
+        shards = range(len(table.placements))
+        return [(shard_table(table, shard), self._route.travels_sql(leg, shard)) for shard in shards]
+
+    def _shadows(self, leg: Leg) -> list[tuple[str, str]]:
+        return [(_on(file, leg), "true") for file in self._files.values()]
+
+    def _select(self, leg: Leg, shard: int, source: str, where: str) -> str:
+        cell, travels = self._route.cell_sql(leg, shard), self._route.travels_sql(leg, shard)
+        return f"SELECT {_listed(leg)}, {cell} AS {SHARD} FROM {source} WHERE {where} AND {travels}"
+
+    def _pieces(self, connection: duck.Connection, number: int, query: str) -> list[Piece]:
+        """The rows of a query whose last column is their cell. Raises errors.Error for one that cannot travel."""
+        leg = self._route.legs[number]
+        pieces: list[Piece] = []
+        types = [column.type for column in leg.columns(leg.stored)]
+        if not arrow_carries(types):
+            for cell, count in duck.rows(connection, f"SELECT {SHARD}, count(*) FROM ({query}) GROUP BY 1"):
+                _check_cell(leg, cell)
+                some = f"SELECT {_listed(leg)} FROM ({query}) WHERE {SHARD} = {cell}"
+                files = rows_of(connection, some, types, whole=True)
+                pieces += [Piece(number, cell, count, rows.format, rows.data) for rows in files]
+            return pieces
+        by_cell: dict[int, list[Any]] = {}
+        for batch in list(duck.arrow_stream(connection, query, None, _BATCH_ROWS)):
+            if batch.num_rows:
+                cells = batch.column(len(types)).to_numpy()
+                _check_cell(leg, int(cells.min()))
+                for cell, part in scatter(batch.select(range(len(types))), cells, int(cells.max()) + 1):
+                    by_cell.setdefault(cell, []).append(without_views(part.gathered()))
+        return [
+            Piece(number, cell, sum(map(len, batches)), "arrow", arrow_rows(batches).data)
+            for cell, batches in by_cell.items()
+        ]
+
+    def _deletes(self, number: int, scope: Scope) -> list[tuple[int, Operation]]:
+        """What takes the rows of a scope out of a shadow, by file; nothing for those that have none."""
+        leg = self._route.legs[number]
+        where, found = leg.within(scope), []
+        with self._reading() as connection:
+            if not scope.bits:
+                having = (
+                    f"(SELECT {file} FROM {_on(file, leg)} WHERE {where} LIMIT 1)"
+                    for file in self._files.values()
+                )
+                files = duck.rows(connection, " UNION ALL ".join(having))
+                return [(file, Operation(f"DELETE FROM {_on(file, leg)} WHERE {where}")) for (file,) in files]
+            names = [f'"duckraft identity {at}"' for at in range(len(leg.identity))]
+            pairs = list(zip(leg.identity_sql, names, strict=True))
+            listed = ", ".join(f"{value} AS {name}" for value, name in pairs)
+            same = " AND ".join(f"{value} IS NOT DISTINCT FROM {name}" for value, name in pairs)
+            for file in self._files.values():
+                sql = f"DELETE FROM {_on(file, leg)} WHERE EXISTS (FROM {ROWS_NAME} WHERE {same})"
+                query = f"SELECT DISTINCT {listed} FROM {_on(file, leg)} WHERE {where}"
+                found += [(file, Operation(sql, rows=rows)) for rows in rows_of(connection, query, ())]
+        return found
+
+    def _commit(self, deletes: list[tuple[int, Operation]], pieces: Sequence[Piece]) -> None:
+        operations = list(deletes)
+        for piece in pieces:
+            leg, file = self._route.legs[piece.leg], self._files[piece.cell]
+            sql = f"INSERT INTO {_on(file, leg)} ({_listed(leg)}) SELECT * FROM {ROWS_NAME}"
+            operations.append((file, Operation(sql, rows=Rows(piece.format, piece.data))))
+        if operations:
+            with writing(self._context, sorted({file for file, _ in operations}), self._check) as writers:
+                run_on(self._context, writers, operations)
+
+    @contextmanager
+    def _reading(self) -> Iterator[duck.Connection]:
+        """A connection that sees all that is committed, as of one moment."""
+        with self._context.connections.reader(None) as connection:
+            settings.settle(connection)
+            self._context.connections.snapshots.begin_snapshot(connection)
+            yield connection
+
+
+@contextmanager
+def writing(
+    context: Context, files: Sequence[int], check: Callable[[], object] | None = None
+) -> Iterator[dict[int, ShardWriter]]:
+    """Writers whose commit no failover loses. check: is called when no definition can change any more."""
+    transactions = context.connections.transactions
+    with transactions.changing("") as transaction:
+        transaction.modes.add(ON_MOST_NODES)
+        transaction.is_counted = False
+        transaction.is_decided = True  # No query sees it, so none needs it to wait.
+        if check is not None:
+            transactions.lock_catalog()
+            check()
+        with transactions.atomic(files) as writers:
+            yield writers
+
+
+def run_on(
+    context: Context, writers: Mapping[int, ShardWriter], operations: Sequence[tuple[int, Operation]]
+) -> None:
+    """Run operations, each in its file, as the log will. Raises errors.Error."""
+    deviating = context.connections.transactions.deviating()
+    for file, operation in operations:
+        apply(writers[file].connection, operation, deviating)
+        writers[file].record(operation)
+
+
+def _check_cell(leg: Leg, cell: int) -> None:
+    if cell == KEPT_PLACE:
+        raise outdated("rows have come that were thought to stay where they are")
+    if cell == NO_PLACE:
+        raise placeless(leg.table)
+
+
+def _on(file: int, leg: Leg) -> str:
+    return table_on(file, leg.table.schema, leg.table.name)
+
+
+def _listed(leg: Leg) -> str:
+    return ", ".join(map(quote_identifier, leg.stored))

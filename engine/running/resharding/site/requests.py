@@ -1,0 +1,325 @@
+"""What a task asks of a database, and whether it may: `RESHARD STEP ?`, whose parameter and answer are packed values.
+
+    (name of a method of `Site`, task, epoch, its arguments…)    gives    (its answer, whether clients are at work)
+
+Promises: as `resharding/steps.py` says of sites. The requests of one task are served one at a time.
+Leaves to others: sending them (`sites.py`), rows (`copies.py`), files and the catalog (`shadows.py`).
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from ....catalog.codec import table_from_json
+from ....catalog.resharding import Shadow, TableKey
+from ....errors import IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
+from ....gateway.access_control import EMBEDDED
+from ....resharding.steps import Scope
+from ....results.result import Result
+from ....shards.names import shard_table
+from ....storage import duck, settings
+from ....storage.value_codec import read_value, write_value
+from ....transactions.locks import Mode
+from ....transactions.transactions import CATALOG
+from ....types import Column, Parameters
+from . import shadows
+from .blueprints import Blueprint, blueprint_of
+from .copies import Copies, Piece
+from .routes import Route, outdated
+
+if TYPE_CHECKING:
+    from ....catalog.model import Table
+    from ....gateway.gateway import Gateway
+    from ....transactions.watches import Watch
+    from ...context import Context
+
+STEP = "RESHARD STEP ?"
+_AT_WORK_S = 1.0
+"""A client whose last statement is younger counts as being at work."""
+_FOR_CLIENTS = ("describe", "count")
+"""What a node asks a group in the name of a client, to find out what a statement means."""
+_ABOUT_ROWS = re.compile(
+    r"\s*(?:select|from|with|insert|update|delete|merge\s+into|copy|execute|commit)\b", re.IGNORECASE
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Claim:
+    """versions: of the tables in use when it was made."""
+
+    epoch: int
+    route: Route
+    watch: Watch
+    versions: tuple[int, ...]
+
+
+class Claims:
+    """Those that this process has taken for a database, by task."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self.by_task: dict[int, _Claim] = {}
+        self.turns: dict[int, threading.RLock] = {}
+
+
+def packed(value: Any) -> bytes:
+    """Plain values as bytes."""
+    parts: list[bytes] = []
+    write_value(parts, value)
+    return b"".join(parts)
+
+
+def serve(context: Context, parameters: Parameters) -> Result:
+    """Run the statement. Raises errors.Error."""
+    request = parameters[0] if isinstance(parameters, Sequence) and parameters else None
+    gateway, client = context.gateway, context.client
+    is_group = gateway.cluster is not None and gateway.groups is None and bool(client.node)
+    if not isinstance(request, bytes) or not (client.protocol == EMBEDDED or is_group):
+        raise _not_for_clients()
+    name, task, epoch, *arguments = read_value(request, 0)[0]
+    if client.protocol != EMBEDDED and name not in _FOR_CLIENTS:
+        raise _not_for_clients()
+    site = Site(context, task, epoch)
+    with context.gateway.shared(Claims).turns.setdefault(task, threading.RLock()):
+        answer = getattr(site, name)(*arguments)
+    rows = [(packed((answer, _has_clients_at_work(context.gateway))),)]
+    return Result((Column("answer", "BLOB"),), "RESHARD", rows=rows, rowcount=1)
+
+
+def _not_for_clients() -> ProgrammingError:
+    return ProgrammingError(
+        "RESHARD STEP is what tasks send to the databases of groups",
+        sqlstate="42501",
+        hint="HELP ALTER TABLE tells how rows get another place.",
+    )
+
+
+def _has_clients_at_work(gateway: Gateway) -> bool:
+    recent = time.time() - _AT_WORK_S
+    return any(
+        session.since > recent and session.client.protocol != "alerts" and _is_work(session.statement)
+        for session in gateway.sessions.members()
+    )
+
+
+def _is_work(statement: str) -> bool:
+    """Whether it is about rows. Who watches a task, or waits for it, must not make it rest."""
+    return _ABOUT_ROWS.match(statement) is not None and "duckraft." not in statement
+
+
+class Site:
+    """A database, for one request of a task. All methods raise errors.Error."""
+
+    def __init__(self, context: Context, task: int, epoch: int) -> None:
+        self._context = context
+        self._gateway = context.gateway
+        self._claims = context.gateway.shared(Claims).by_task
+        self._task = task
+        self._epoch = epoch
+
+    def describe(self, names: Sequence[TableKey]) -> list[tuple[Any, ...]]:
+        """The blueprints of tables, packed."""
+        with self._gateway.asking(about_rows=False) as connection:
+            return [blueprint_of(connection, table).packed() for table in self._tables(names)]
+
+    def count(
+        self, names: Sequence[TableKey], places: Sequence[str]
+    ) -> list[tuple[int, int | None, int, int]]:
+        """(shard here, place, rows, bytes) for the rows of tables. places: for each table, the expression."""
+        found = []
+        statistics = self._gateway.statistics
+        with self._context.connections.reader(None) as connection:
+            settings.settle(connection)
+            self._gateway.transactions.show()
+            for table, place_sql in zip(self._tables(names), places, strict=True):
+                for shard in range(len(table.placements)):
+                    width = statistics.bytes(table, shard) / max(statistics.rows(table, shard), 1)
+                    query = f"SELECT {place_sql}, count(*) FROM {shard_table(table, shard)} GROUP BY 1"
+                    found += [
+                        (shard, place, rows, round(rows * width))
+                        for place, rows in duck.rows(connection, query)
+                    ]
+        return found
+
+    def make(
+        self,
+        names: tuple[TableKey, ...],
+        tables: Sequence[Any],
+        kept: Mapping[int, int],
+        blueprints: Sequence[Any],
+        is_group: bool,
+    ) -> None:
+        """Make shadows. tables: as JSON; this database finds files for those without. kept: as `shadows.placed`."""
+        gateway, made = self._gateway, [table_from_json(table) for table in tables]
+        with shadows.changing_catalog(gateway):
+            self._check_may_make()
+            files = (made[0].placements or shadows.placed(gateway.catalog, made, kept)) if made else ()
+            shadow = Shadow(
+                self._task, names, tuple(replace(one, placements=files) for one in made), self._epoch
+            )
+            shadows.make(self._context, shadow, list(map(Blueprint.unpacked, blueprints)), is_group=is_group)
+
+    def keep(self, names: tuple[TableKey, ...]) -> None:
+        """Take part with tables that are their own shadows: a group that is kept."""
+        with shadows.changing_catalog(self._gateway):
+            self._check_may_make()
+            self._keep(Shadow(self._task, names, tuple(self._tables(names)), self._epoch))
+
+    def claim(self, packed_route: tuple[Any, ...]) -> None:
+        """As `steps.Claim`."""
+        route = Route.unpacked(packed_route)
+        with shadows.changing_catalog(self._gateway):
+            shadow = self._shadow()
+            if self._epoch <= shadow.epoch:
+                raise _superseded()
+            self._release()
+            families = {
+                route.legs[leg].table.key: number
+                for number, legs in enumerate(route.families)
+                for leg in legs
+            }
+            # First: if this process is not the primary all along, the catalog is not saved or the watch is ended.
+            watch = self._gateway.transactions.watches.begin(families if route.stays else {})
+            self._claims[self._task] = _Claim(self._epoch, route, watch, self._versions())
+            self._keep(replace(shadow, epoch=self._epoch, is_closed=False))
+
+    def take(self) -> dict[int, list[tuple[str, ...]] | None]:
+        """As `steps.Take`."""
+        claim = self.check()
+        written, route = claim.watch.take(), claim.route
+        return {
+            family: route.legs[route.families[family][0]].literals(keys) for family, keys in written.items()
+        }
+
+    def fill(self, leg: int, shard: int, row: int, end: int, rows: int) -> tuple[int, list[tuple[Any, ...]]]:
+        """As `Copies.fill`."""
+        end, pieces = self._copies().fill(leg, shard, row, end, rows)
+        return end, list(map(tuple, pieces))
+
+    def add(self, pieces: Sequence[tuple[Any, ...]]) -> None:
+        """Write what `fill` has given, unless some of it is there already: comparing finds what is missing then."""
+        with suppress(IntegrityError):
+            self._copies().write(None, [Piece(*piece) for piece in pieces])
+
+    def digests(self, scope: tuple[Any, ...], bits: int, of_shadows: bool) -> list[bytes]:
+        """As `Copies.digests`."""
+        return self._copies().digests(Scope(*scope), bits, of_shadows=of_shadows)
+
+    def read(self, scope: tuple[Any, ...], most_rows: int | None) -> list[tuple[Any, ...]] | None:
+        """As `steps.Read`."""
+        pieces = self._copies().read(Scope(*scope), most_rows)
+        return None if pieces is None else list(map(tuple, pieces))
+
+    def write(self, scope: tuple[Any, ...], pieces: Sequence[tuple[Any, ...]]) -> None:
+        """As `steps.Write`."""
+        self._copies().write(Scope(*scope), [Piece(*piece) for piece in pieces])
+
+    def fence(self, timeout_s: float) -> str:
+        """As `steps.Fence`; gives who was in the way, or an empty text."""
+        locks, session = self._gateway.transactions.locks, self._context.connections.transactions.session
+        with shadows.changing_catalog(self._gateway):
+            try:
+                locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
+            except LockTimeoutError as error:
+                return error.detail or error.message
+            try:
+                self.close()
+            finally:
+                locks.release(session, CATALOG)
+        return ""
+
+    def close(self) -> None:
+        """Have statements about the tables wait that begin from now on."""
+        with shadows.changing_catalog(self._gateway):
+            self.check()
+            self._keep(replace(self._shadow(), is_closed=True))
+
+    def unfence(self) -> None:
+        """As `steps.Unfence`."""
+        with shadows.changing_catalog(self._gateway):
+            shadow = self._shadow()
+            if shadow.epoch != self._epoch:
+                raise _superseded()
+            self._keep(replace(shadow, is_closed=False))
+
+    def swap(self, switch: int, trims: Sequence[tuple[int | None, Sequence[str]]]) -> None:
+        """As `steps.Swap`. switch: the number of the decision. trims: as `shadows.open_swapped`."""
+        gateway = self._gateway
+        with shadows.changing_catalog(gateway):
+            before = gateway.catalog
+            shadow = before.resharding.shadow(self._task)
+            if shadow is None or shadow.switch > switch:
+                return
+            if shadow.switch < switch:
+                self._release()
+                has_more = bool(trims) or any(table.is_reference for table in shadow.tables)
+                gateway.catalogs.publish(shadows.swapped(before, shadow, switch, is_closed=has_more))
+                shadows.show(gateway, before, shadow)
+                if not has_more:
+                    return
+            elif not shadow.is_closed or shadow.epoch > self._epoch:  # That may be the fence of the way back.
+                return
+        shadows.open_swapped(self._context, self._task, trims)
+
+    def drop(self) -> None:
+        """Take the shadows away, and make none for this epoch or an older one."""
+        shadow = self._gateway.catalog.resharding.shadow(self._task)
+        if shadow is not None and shadow.epoch > self._epoch:
+            raise _superseded()
+        self._release()
+        shadows.drop(self._context, self._task, self._epoch)
+
+    def check(self) -> _Claim:
+        """The claim of this epoch, if nothing can have passed it by."""
+        claim = self._claims.get(self._task)
+        if claim is None or claim.epoch != self._epoch or not claim.watch.is_whole:
+            raise _superseded()
+        if claim.versions != self._versions():
+            raise outdated("a definition has changed")
+        return claim
+
+    def _check_may_make(self) -> None:
+        resharding = self._gateway.catalog.resharding
+        if self._epoch <= resharding.dropped_epoch or resharding.shadow(self._task) is not None:
+            raise _superseded()
+
+    def _copies(self) -> Copies:
+        route, catalog, shadow = self.check().route, self._gateway.catalog, self._shadow()
+        files = shadows.own_files(catalog, shadow.tables[0]) if shadow.tables else {}
+        return Copies(self._context, route, shadows.live_tables(catalog, shadow), files, self.check)
+
+    def _versions(self) -> tuple[int, ...]:
+        return tuple(table.version for table in shadows.live_tables(self._gateway.catalog, self._shadow()))
+
+    def _shadow(self) -> Shadow:
+        shadow = self._gateway.catalog.resharding.shadow(self._task)
+        if shadow is None:
+            raise outdated("its shadows are gone")
+        return shadow
+
+    def _tables(self, names: Sequence[TableKey]) -> list[Table]:
+        tables = [table for name in names if (table := self._gateway.catalog.table(*name)) is not None]
+        if len(tables) < len(names):
+            raise outdated("a table is gone")
+        return tables
+
+    def _keep(self, shadow: Shadow) -> None:
+        shadows.amend(self._gateway, lambda resharding: resharding.with_shadow(shadow))
+
+    def _release(self) -> None:
+        claim = self._claims.pop(self._task, None)
+        if claim is not None:
+            self._gateway.transactions.watches.end(claim.watch)
+
+
+def _superseded() -> OperationalError:
+    return OperationalError(
+        "another primary has taken over since this attempt of the task began",
+        sqlstate="40001",
+        retryable=True,
+    )

@@ -1,0 +1,62 @@
+"""Asks the databases that take part in a task, the home database like those of groups.
+
+Promises: a request that may have arrived is never sent again.
+Leaves to others: what they do (`site/requests.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Any
+
+from ...groups.steps import HOME
+from ...storage.value_codec import read_value
+from ..grouped.connections.sessions import sessions_of
+from .site.requests import STEP, Site, packed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from ...results.result import Result
+    from ...types import Parameters
+    from ..context import Context
+
+_AT_WORK_S = 2.0
+
+
+class Sites:
+    """For one thread. execute: runs a statement of the session whose context this is. task: 0 for a dry run.
+
+    epoch: of the attempt that is under way. checked_version: of the home's catalog when the definitions of the tables
+    were last found to be those of the shadows.
+    """
+
+    def __init__(self, context: Context, execute: Callable[[str, Parameters], Result], task: int) -> None:
+        self.context = context
+        self.task = task
+        self.epoch = 0
+        self.checked_version = -1
+        self._execute = execute
+        self._at_work_until = 0.0
+
+    @property
+    def has_clients_at_work(self) -> bool:
+        """Whether one of them has said so lately."""
+        return time.monotonic() < self._at_work_until
+
+    def ask(self, site: str, name: str, *arguments: Any) -> Any:
+        """What the method of this name of `Site` gives there. Raises errors.Error."""
+        if site == HOME and not self.task:  # It only looks, for a client who may not send the statement.
+            return getattr(Site(self.context, 0, 0), name)(*arguments)
+        request = [packed((name, self.task, self.epoch, *arguments))]
+        ((told,),) = self.execute(site, STEP, request).fetchall()
+        answer, is_at_work = read_value(told, 0)[0]
+        if is_at_work:
+            self._at_work_until = time.monotonic() + _AT_WORK_S
+        return answer
+
+    def execute(self, site: str, sql: str, parameters: Parameters = None) -> Result:
+        """Run a statement at the primary of a site. Raises errors.Error."""
+        if site == HOME:
+            return self._execute(sql, parameters)
+        return sessions_of(self.context).execute(site, sql, parameters)

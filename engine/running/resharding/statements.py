@@ -1,0 +1,261 @@
+"""The statements that give rows another place, and those that steer their tasks.
+
+One that waits does so on its client's node, by the catalog, and has the primary do all else as one with NOWAIT. So it
+outlasts a failover, as its task does.
+Promises: a statement that is cancelled, or loses its client, leaves its task at work. What cannot be is refused before
+there is a task, but for rows that have no place.
+Leaves to others: which layout is meant (`wishes.py`), the work (`runner.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...admin.command import rows_result
+from ...admin.commands.resharding import COLUMNS
+from ...catalog.resharding import Layout, Outcome, Progress, Stage, TableKey, Task
+from ...errors import (
+    Error,
+    NoShardError,
+    Notice,
+    NotSupportedError,
+    OperationalError,
+    ProgrammingError,
+    QueryCanceledError,
+)
+from ...sql.resharding import OF_ALTER, OF_TASKS, Request, Verb, parse_resharding
+from ...storage import interruption
+from ...system_tables.tasks import shown_names
+from ..forwarding.forwarding import catch_up
+from . import clauses, layouts, planning, preparing, tasks, wishes
+from .runner import Runners
+from .site.requests import serve
+from .site.shadows import changing_catalog
+from .sites import Sites
+
+if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
+    from ...results.result import Result
+    from ...sql.statement import Statement
+    from ...types import Parameters, Row
+    from ..context import Context
+
+REVERSIBLE_MS = 3_600_000
+"""How long the old side of another key or strategy is kept, unless the statement says it."""
+_LOOK_S = 0.02
+_ERRORS: dict[str, type[Error]] = {"23": NoShardError, "0A": NotSupportedError, "42": ProgrammingError}
+"""By the class of the SQLSTATE with which a task has failed."""
+
+
+def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run one whose `object_kind` is TASK. Raises errors.Error."""
+    request = parse_resharding(statement.text)
+    if request.verb is Verb.STEP:
+        return serve(context, parameters)
+    if parameters:
+        raise ProgrammingError(f"{request.verb} takes no parameters", sqlstate="42P02")
+    if context.connections.transactions.explicit is not None:
+        raise NotSupportedError(
+            f"{request.verb} cannot run inside a transaction, for whose end its task would wait",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first, or have the driver autocommit.",
+        )
+    context.wants_arrow = None
+    if request.waits:
+        rows = _wait(context, statement, request)
+    elif not request.is_check and context.connections.transactions.default_read_only:
+        raise OperationalError(f"cannot execute {request.verb} in a read-only transaction", sqlstate="25006")
+    elif request.verb in OF_TASKS:
+        tasks.steer(context.gateway, request.numbers[0], request.verb)
+        rows = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
+    else:
+        rows = _enter(context, request)
+    return rows_result(COLUMNS, rows, "ALTER TABLE" if request.verb in OF_ALTER else request.verb.value)
+
+
+def _enter(context: Context, request: Request) -> list[Row]:
+    """Enter the tasks that a statement asks for, or tell what they would do."""
+    gateway, rows = context.gateway, []
+    sites = Sites(context, context.run, 0)
+    for wanted in _wanted(sites, request):
+        current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
+        reversible_s = _reversible_s(request, current, wanted)
+        if request.is_check:
+            progress = preparing.planned(sites, wanted, may_keep=not reversible_s)[0].progress
+            rows.append(
+                _told(
+                    None,
+                    [table.key for table in wanted.tables],
+                    layouts.clause(wanted),
+                    progress,
+                    planning.estimated_s(progress),
+                )
+            )
+        else:
+            rows.append(_row(tasks.enter(gateway, wanted, reversible_s)))
+            _tell_left_behind(context, wanted)
+            gateway.shared(Runners).wake()
+    return rows
+
+
+def _wanted(sites: Sites, request: Request) -> list[Layout]:
+    """The layouts that a statement asks for, and that their tables do not have. Raises errors.Error."""
+    context, catalog = sites.context, sites.context.gateway.catalog
+    name = _find(context, request) if request.table else None
+    if request.table and name is None:
+        return []
+    if name is not None and not request.is_check:
+        tasks.check_idle(catalog.resharding, [name])
+    if name is None or request.verb is Verb.REBALANCE:
+        return _rebalanced(sites, name)
+    wanted = wishes.wanted_by(sites, request, name)
+    if not _is_so(context.gateway, wanted):
+        return [clauses.movable(sites, wanted)]
+    if not request.is_check:
+        _pin(context.gateway, wanted)
+    context.notices.append(Notice(f'"{name[1]}" has this layout already'))
+    return []
+
+
+def _rebalanced(sites: Sites, name: TableKey | None) -> list[Layout]:
+    """Tables that cannot move, or are moving, keep no others from it."""
+    gateway, found = sites.context.gateway, []
+    for wanted in wishes.rebalanced(sites, name):
+        try:
+            tasks.check_idle(gateway.catalog.resharding, [table.key for table in wanted.tables])
+            if not _is_so(gateway, wanted):
+                found.append(clauses.movable(sites, wanted))
+        except (NotSupportedError, OperationalError) as error:
+            if error.sqlstate not in ("0A000", "55006"):
+                raise
+            sites.context.notices.append(Notice(error.message, error.sqlstate, hint=error.hint))
+    return found
+
+
+def _is_so(gateway: Gateway, wanted: Layout) -> bool:
+    current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
+    return layouts.is_same(wanted, current) and not wanted.group_shards
+
+
+def _pin(gateway: Gateway, wanted: Layout) -> None:
+    """Have tables stay where they are, if an ON clause has said so."""
+    with changing_catalog(gateway):
+        catalog = gateway.catalog
+        for name in (table.key for table in wanted.tables if table.is_pinned):
+            if (one := catalog.grouped.get(name)) is not None and not one.table.is_pinned:
+                catalog = catalog.with_grouped(replace(one, table=replace(one.table, is_pinned=True)))
+            elif (table := catalog.table(*name)) is not None and not table.is_pinned:
+                catalog = catalog.with_table(replace(table, is_pinned=True))
+        if catalog is not gateway.catalog:
+            gateway.catalogs.publish(catalog)
+
+
+def _find(context: Context, request: Request) -> TableKey | None:
+    """The table that a statement names; None if there is none, and need not be. Raises ProgrammingError."""
+    gateway, name = context.gateway, request.table
+    if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
+        raise ProgrammingError(
+            "only tables of this database are sharded, not temporary ones or those of attached databases",
+            sqlstate="42P16",
+        )
+    grouped = gateway.find_grouped(name)
+    table = gateway.find_table(name) if grouped is None else grouped.table
+    if table is None and not request.if_exists:
+        raise ProgrammingError(
+            f'there is no sharded table "{".".join(name)}"',
+            sqlstate="42P01",
+            hint="SHOW TABLES lists the tables.",
+        )
+    return None if table is None else table.key
+
+
+def _reversible_s(request: Request, current: Layout, wanted: Layout) -> float:
+    """Raises NotSupportedError if a way back is asked for that cannot be kept."""
+    if current.tables[0].is_reference or wanted.tables[0].is_reference:
+        if request.reversible_ms:
+            raise NotSupportedError(
+                "the old side of a reference table cannot be kept: it would be found in the place of the new one",
+                hint="Leave REVERSIBLE out. Another ALTER TABLE goes back.",
+            )
+        return 0.0
+    usual_ms = 0 if layouts.has_same_key(current, wanted) else REVERSIBLE_MS
+    return (usual_ms if request.reversible_ms is None else request.reversible_ms) / 1000
+
+
+def _tell_left_behind(context: Context, wanted: Layout) -> None:
+    names = [table.key for table in wanted.tables]
+    left = [name for name in layouts.colocated_with(context.gateway.catalog, names[0]) if name not in names]
+    if left:
+        context.notices.append(
+            Notice(
+                f'"{wanted.tables[0].name}" will be co-located no longer with {shown_names(left)}',
+                hint="CASCADE takes co-located tables along; ALTER TABLE … COLOCATE WITH has one follow.",
+            )
+        )
+
+
+def _wait(context: Context, statement: Statement, request: Request) -> list[Row]:
+    if request.verb is Verb.WAIT:
+        catch_up(context)
+        numbers = [tasks.find(context.gateway.catalog.resharding, request.numbers[0]).number]
+    else:
+        told = context.run(f"{statement.text[: request.end]} NOWAIT").fetchall()
+        if request.verb in (Verb.PAUSE, Verb.RESUME):
+            return told
+        numbers = [row[0] for row in told]
+    return [_row(_checked(_settled(context.gateway, number), request.verb)) for number in numbers]
+
+
+def _settled(gateway: Gateway, number: int) -> Task:
+    """A task when it has done what it was told. Raises QueryCanceledError."""
+    while True:
+        resharding = gateway.catalog.resharding
+        if any(known.number >= number for known in resharding.tasks):  # This node may be behind.
+            task = tasks.find(resharding, number)
+            if task.stage is Stage.ENDED or (task.stage is Stage.REVERSIBLE and not task.is_reversing):
+                return task
+        try:
+            interruption.go_on()
+        except QueryCanceledError as error:
+            error.hint = (
+                f"Task {number} goes on. WAIT FOR TASK {number} waits again, CANCEL TASK {number} ends it."
+            )
+            raise
+        time.sleep(_LOOK_S)
+
+
+def _checked(task: Task, verb: Verb) -> Task:
+    """Raises errors.Error if a task has not come to what a statement has asked for."""
+    trouble = task.trouble
+    if task.outcome is Outcome.FAILED or (verb is Verb.REVERSE and task.outcome is not Outcome.REVERSED):
+        kind = _ERRORS.get(trouble.sqlstate[:2], OperationalError)
+        raise kind(
+            trouble.message or f"task {task.number} was told otherwise",
+            sqlstate=trouble.sqlstate or "57014",
+            hint=trouble.hint or None,
+            detail=f"Task {task.number} has changed nothing.",
+        )
+    if task.outcome is Outcome.CANCELLED and verb is not Verb.CANCEL:
+        raise QueryCanceledError(f"task {task.number} was cancelled")
+    return task
+
+
+def _row(task: Task) -> Row:
+    has_switched = task.outcome in (Outcome.DONE, Outcome.REVERSED)
+    taken_s = round(task.switched_at - task.begun_at, 1) if has_switched else None
+    progress = None if task.stage is Stage.PLANNING else task.progress
+    return _told(task.number, task.names, task.clause, progress, taken_s)
+
+
+def _told(
+    number: int | None,
+    names: Sequence[TableKey],
+    clause: str,
+    progress: Progress | None,
+    taken_s: float | None,
+) -> Row:
+    figures = (None,) * 3 if progress is None else (progress.rows, progress.rows_moved, progress.bytes)
+    return (number, shown_names(names), clause, *figures, taken_s)

@@ -1,0 +1,107 @@
+"""Statements meet tables whose rows get another place: they wait out the switch, and are planned anew.
+
+A statement notes the number of the layout when it begins (`Context.begun`). One that changes rows looks again when it
+has the catalog's lock, behind which no switch can come; a query when it has its snapshot.
+Promises: no statement reads or writes by a layout that is not the one in force, and none that begins anew has done
+anything. A snapshot that is older than a switch is refused the tables that have moved.
+Leaves to others: the switch (`resharding/`), nodes that have not heard of it (`fencing.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+from ..errors import OperationalError, SerializationError
+from ..gateway.connections.reach import reached
+from ..sql.classify import StatementKind
+from ..storage import interruption
+
+if TYPE_CHECKING:
+    from ..catalog.model import Catalog, Table
+    from ..sql.statement import Statement
+    from .context import Context
+
+_WAIT_S = 30.0
+"""A switch takes a moment, and a failover in the middle of it some seconds."""
+_STEP_S = 0.002
+
+_OF_NO_TABLE = frozenset(
+    {StatementKind.ADMIN, StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG}
+)
+_OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
+"""They may be about a table that they do not name: by its index, by its schema, or as one of all."""
+
+
+class MovedError(SerializationError):
+    """A table of the statement has moved, or is about to, and the statement has done nothing: it begins anew."""
+
+    def __init__(self) -> None:
+        super().__init__("rows have got another place since the statement was planned")
+
+
+def wait(context: Context, statement: Statement) -> int:
+    """The number of a layout in which no table of a statement is closed. Raises OperationalError (55006)."""
+    ends_at = time.monotonic() + _WAIT_S
+    while True:
+        catalog = context.gateway.catalog
+        if not (closed := _used(context, statement, catalog, _closed(context, catalog))):
+            return catalog.resharding.layout
+        if time.monotonic() > ends_at:
+            raise OperationalError(
+                f'"{closed[0].name}" is switching to another layout, and not all of its nodes have done so yet',
+                sqlstate="55006",
+                hint="Try again when they can be reached. SHOW TASKS tells what is in the way.",
+                retryable=True,
+            )
+        while context.gateway.catalog is catalog and time.monotonic() <= ends_at:
+            interruption.check()
+            time.sleep(_STEP_S)
+
+
+def check(context: Context) -> None:
+    """Raise MovedError if the statement that runs cannot go on by the layout with which it began."""
+    catalog = context.gateway.catalog
+    if context.begun is None or context.begun[0] == catalog.resharding.layout:
+        return
+    layout, statement = context.begun
+    if statement.kind in _OF_NO_TABLE:
+        return
+    # Another node's statement may be about a table that has left this group.
+    is_fenced = context.catalog_version not in (None, catalog.version) or (
+        context.switches is not None and catalog.resharding.switch not in context.switches
+    )
+    changed = [*_closed(context, catalog), *(one for one in catalog.listed_tables() if one.layout > layout)]
+    if is_fenced or _used(context, statement, catalog, changed):
+        if context.group_sessions is not None:
+            context.group_sessions.planned.forget()
+        raise MovedError
+
+
+def check_snapshot(context: Context, statement: Statement) -> None:
+    """Raise SerializationError if the transaction holds a snapshot in which a table of the statement is elsewhere."""
+    catalog, layout = context.gateway.catalog, context.connections.snapshots.layout
+    if layout == catalog.resharding.layout:
+        return
+    moved = [table for table in catalog.listed_tables() if table.layout > layout]
+    if moved := _used(context, statement, catalog, moved):
+        raise SerializationError(
+            f'the rows of "{moved[0].name}" have got another place since the transaction began',
+            hint="Run the transaction again from its beginning.",
+        )
+
+
+def _closed(context: Context, catalog: Catalog) -> list[Table]:
+    """A transaction that has changed groups goes on to their own fences: they cannot be set before it has ended."""
+    has_begun = context.group_sessions is not None and bool(context.group_sessions.changed)
+    tables = catalog.ready_tables() if has_begun else catalog.listed_tables()
+    return [table for table in tables if table.key in catalog.resharding.closed]
+
+
+def _used(context: Context, statement: Statement, catalog: Catalog, tables: list[Table]) -> list[Table]:
+    """Those of the tables that a statement may be about."""
+    if not tables or statement.kind in _OF_NO_TABLE:
+        return []
+    if statement.kind in _OF_ANY_TABLE or context.has_own_macros or context.temporaries:
+        return tables
+    return reached(statement.text, catalog, tables)
