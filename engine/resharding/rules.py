@@ -98,9 +98,10 @@ def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
     is_ready = False
     try:
         for site in (HOME, *move.groups):
+            fenced.append(site)  # First: one whose answer is lost may be fenced, too.
             if not (yield Fence(site)):
+                fenced.pop()
                 break
-            fenced.append(site)
         else:
             written = yield from _take(move)
             if is_ready := _size(written) <= most_keys:
@@ -150,9 +151,8 @@ def _repair(move: Move, written: Written) -> Steps[None]:
         for some in _in_parts(tuple(keys), KEYS_AT_ONCE):
             scope = Scope(family, some)
             if not (yield from _replace(move, scope, move.piece_rows)):
-                yield from _compare(
-                    move, scope
-                )  # A key such as a country has many rows, and few have changed.
+                # A key such as a country has many rows, and few have changed.
+                yield from _compare(move, scope)
 
 
 def _compare(move: Move, scope: Scope) -> Steps[None]:
