@@ -9,7 +9,7 @@ from functools import partial
 
 import click
 
-from . import groups, memtable, raft, raft_bugs, two_phase, two_phase_faults
+from . import groups, memtable, raft, raft_bugs, resharding, resharding_faults, two_phase, two_phase_faults
 from .sweep import Simulated, live_through, sweep
 
 SECONDS = 10.0
@@ -72,6 +72,12 @@ _add(
     "Commits and reads over groups of nodes, with failovers, lost answers, bad clocks and coordinators that go away.",
     groups.Simulation,
     groups.Bug,
+)
+_add(
+    "resharding",
+    "Rows that move while they are in use, with failovers, deposed coordinators, and lost and late requests.",
+    resharding.Simulation,
+    resharding_faults.Bug,
 )
 
 if __name__ == "__main__":

@@ -1,0 +1,356 @@
+"""The coordinator in the simulation of resharding: it carries what the engine's rules ask to the sites.
+
+Requests and answers get lost, requests arrive long after they were given up, and the coordinator pauses, dies, or is
+deposed and goes on. Each simulation aims one fault at one kind of request, since most are harmless at most of them.
+Leaves to others: what sites do (`resharding_sites.py`), what users want of a task (`resharding.py`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
+
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.groups.steps import HOME
+from duckraft.engine.resharding import rules
+from duckraft.engine.resharding.steps import (
+    Ask,
+    BackOff,
+    Claim,
+    Compare,
+    Conclude,
+    Decide,
+    Fence,
+    Read,
+    Steps,
+    Swap,
+    Take,
+    Unfence,
+    Write,
+)
+
+from .resharding_faults import Bug
+from .resharding_sites import Route, Row, bucket_of
+from .resharding_world import Found, Life, Stage, Task, World
+
+KINDS = ("Claim", "Take", "Write", "Fence", "Unfence", "Decide", "Swap", "Conclude", "Drop")
+FAULTS = ("request lost", "request late", "answer lost", "stalled", "deposed", "site lost")
+FENCE_TRIES, FENCE_AGAIN_S = 3, 0.01
+REST_S = 0.03
+LATE_S = 1.0
+"""So long after it was given up a request may arrive, and so long a deposed coordinator may sleep."""
+
+_NEEDS_NO_LOG = ("Take", "Read", "Compare", "Fence", "Unfence")
+"""What a deposed primary of the home still answers itself."""
+
+
+@dataclass(frozen=True, slots=True)
+class Weather:
+    """aimed: the share of the requests of one kind that meet one fault. others: that of all which meet any."""
+
+    kind: str
+    fault: str
+    aimed: float
+    others: float
+
+
+class DiedError(Exception):
+    """The coordinator's process has ended."""
+
+
+class Mover:
+    """The coordinator of one term of the home's primary. is_at_rest: it has done all that its task needs."""
+
+    def __init__(self, world: World, weather: Weather) -> None:
+        self.term = world.term
+        self.is_at_rest = False
+        self._world = world
+        self._weather = weather
+        self._fate = world.rng.choice(("dies", "is cut off", "leads again"))
+        """What becomes of it when its term is over."""
+        self._epoch = self._switch = 0
+        self._fenced = 0
+        """How many sites it has fenced in this round."""
+
+    def live(self) -> Life[None]:
+        """Work on the task that there is, attempt after attempt. One that is deposed begins no other."""
+        world = self._world
+        with suppress(DiedError):
+            while world.term == self.term and world.task is not None:
+                try:
+                    yield from self._attempt(world.task)
+                except Error as error:
+                    world.tell(f"attempt {self._epoch} ends: {error.message}")
+                    world.counts["attempt failed"] += 1
+                    yield world.rng.random() * REST_S
+
+    def _attempt(self, task: Task) -> Life[None]:
+        world, route = self._world, task.route
+        self._switch, self._fenced = world.catalog.switch, 0
+        if task.stage is Stage.DECIDED:
+            steps = rules.finish(route.move.groups)
+            yield from self._carry_out(_backwards(steps) if world.bug is Bug.CONCLUDED_EARLY else steps, task)
+            world.check_places()
+            return
+        self._epoch = world.epoch = world.epoch + 1
+        if task.stage is Stage.DROPPING:
+            yield from self._drop(route)
+        elif task.is_paused:
+            yield from self._pause(task)
+        else:
+            yield from self._move(task)
+
+    def _move(self, task: Task) -> Life[None]:
+        move = task.route.move
+        yield from self._carry_out(rules.claim(move), task, may_stop=True)
+        if not (task.attempts and self._world.bug is Bug.NO_COMPARISON):
+            yield from self._carry_out(rules.catch_up(move), task, may_stop=True)
+        task.attempts += 1
+        while task.stage is Stage.FOLLOWING:
+            self._world.counts["followed backwards"] += 1
+            yield from self._carry_out(rules.follow(move), task, may_stop=True)
+            yield REST_S
+        yield from self._carry_out(rules.switch(move), task, may_stop=True)
+
+    def _pause(self, task: Task) -> Life[None]:
+        if self._world.bug is not Bug.PAUSED_BEHIND_FENCES:
+            yield from self._carry_out(rules.claim(task.route.move), task)
+        self.is_at_rest = True
+        while task.is_paused and self._world.is_faulty:
+            yield REST_S
+        if task.is_paused:
+            raise DiedError  # Nobody will resume it.
+        self.is_at_rest = False
+
+    def _drop(self, route: Route) -> Life[None]:
+        world = self._world
+        for name in (HOME, *route.move.groups):
+            yield from self._send("Drop", name, partial(world.sites[name].drop, self._epoch))
+        if world.term == self.term:
+            world.task = None
+            world.counts["task ended"] += 1
+
+    # What the rules ask
+
+    def _carry_out(self, steps: Steps[Any], task: Task, *, may_stop: bool = False) -> Life[None]:
+        """may_stop: whether a pause or the end of the task fails whatever is asked next."""
+        go_on, route = partial(steps.send, None), task.route
+        while True:
+            try:
+                wanted = go_on()
+            except StopIteration:
+                return
+            try:
+                if may_stop and (task.is_paused or task.stage is Stage.DROPPING):
+                    raise OperationalError("the task is to stop")
+                answer = yield from self._answer(wanted, route)
+            except Error as error:
+                go_on = partial(steps.throw, error)
+            else:
+                if self._world.trace is not None:
+                    self._world.tell(f"attempt {self._epoch}: {wanted!s:.150} gives {answer!s:.150}")
+                go_on = partial(steps.send, answer)
+
+    def _answer(self, wanted: Ask, route: Route) -> Life[Any]:
+        world, epoch = self._world, self._epoch
+        match wanted:
+            case Claim(name):
+                yield from self._send("Claim", name, partial(self._claim, name, epoch, route))
+            case Take(name):
+                return (yield from self._take(name, route))
+            case Compare():
+                return (yield from self._compare(wanted, route))
+            case Read():
+                return (yield from self._read(wanted, route))
+            case Write(name, scope, pieces):
+                yield from self._send(
+                    "Write", name, partial(world.sites[name].write, epoch, route, scope, pieces)
+                )
+            case Fence(name):
+                return (yield from self._fence(name))
+            case Unfence(name):
+                yield from self._send("Unfence", name, partial(world.sites[name].unfence, epoch))
+            case Decide():
+                yield from self._have_decided(route)
+            case Swap(name):
+                yield from self._send("Swap", name, partial(world.sites[name].swap, self._switch, route))
+            case Conclude():
+                yield from self._send("Conclude", HOME, partial(self._conclude, self._switch))
+            case BackOff():
+                world.counts["surprised behind fences"] += self._fenced > len(route.move.groups)
+                self._fenced = 0
+                yield REST_S
+        return None
+
+    def _claim(self, name: str, epoch: int, route: Route) -> None:
+        """A new shadow is as a fill may leave it: rows of any age, each not at all, once or twice."""
+        world, site, filled = self._world, self._world.sites[name], []
+        if site.shadow is None and name in route.move.targets:
+            copies = world.rng.choice(((0,), (1,), (1,), (2,), (0, 1, 1, 2)))
+            for row in sorted(world.rng.choice(world.ledger[-5:]).rows):
+                filled += [row] * world.rng.choice(copies) if route.new.site_of(row) == name else []
+        site.claim(epoch, filled)
+
+    def _take(self, name: str, route: Route) -> Life[Any]:
+        take = partial(self._world.sites[name].take, self._epoch)
+        try:
+            written = yield from self._send("Take", name, take, dict)
+        except Error:
+            if self._world.bug is not Bug.TAKEN_AGAIN:
+                raise
+            written = yield from self._send("Take", name, take, dict)
+        is_last = self._fenced > len(route.move.groups)
+        return {} if is_last and self._world.bug is Bug.NO_LAST_REPAIR else written
+
+    def _read(self, wanted: Read, route: Route) -> Life[list[Row] | None]:
+        counts, site = self._world.counts, self._world.sites[wanted.site]
+        counts["keys in parts"] += len(wanted.scope.keys or ()) == rules.KEYS_AT_ONCE
+        rows = yield from self._send(
+            "Read", site.name, partial(site.leaving, self._epoch, route, wanted.scope), list
+        )
+        if wanted.most_rows is not None and len(rows) > wanted.most_rows:
+            counts["keys with many rows"] += 1
+            return None
+        return rows
+
+    def _compare(self, wanted: Compare, route: Route) -> Life[dict[int, int]]:
+        """Each site is looked at in a moment of its own."""
+        world, given = self._world, (self._epoch, route, wanted.scope)
+        world.counts["compared by rows" if wanted.bits == rules.WHOLE_HASH else "compared by buckets"] += 1
+        world.counts["compared behind fences"] += self._fenced > 0
+        due: list[Row] = []
+        there: list[Row] = []
+        for name in route.move.sources:
+            due += yield from self._send("Compare", name, partial(world.sites[name].leaving, *given), list)
+        for name in route.move.targets:
+            there += yield from self._send("Compare", name, partial(world.sites[name].arrived, *given), list)
+        return _differing(due, there, wanted.bits)
+
+    def _fence(self, name: str) -> Life[bool]:
+        world = self._world
+        for _ in range(FENCE_TRIES):
+            fence = partial(world.sites[name].fence, self._epoch, world.events.now_s + 2 * FENCE_AGAIN_S)
+            if (yield from self._send("Fence", name, fence, lambda: True)):
+                self._fenced += 1
+                return True
+            yield FENCE_AGAIN_S
+        world.counts["fence timed out"] += 1
+        return False
+
+    # The home's catalog
+
+    def _have_decided(self, route: Route) -> Life[None]:
+        try:
+            yield from self._send("Decide", HOME, partial(self._decide, self._epoch))
+        except Error:
+            self._world.counts["decision in doubt"] += 1
+            for name in route.move.groups if self._world.bug is Bug.UNFENCED_IN_DOUBT else ():
+                yield from self._answer(Unfence(name), route)
+            raise
+
+    def _decide(self, epoch: int) -> None:
+        world, task = self._world, self._world.task
+        if world.bug is not Bug.DECIDED_WITHOUT_LOCK:
+            world.sites[HOME].check(epoch)
+        if task is None or task.stage is not Stage.MOVING or epoch != world.epoch:
+            raise OperationalError("the task has gone on without this attempt")
+        route, switch = task.route, world.catalog.switch + 1
+        switches = {**world.catalog.switches, **dict.fromkeys(route.move.groups, switch)}
+        world.catalog = replace(
+            world.catalog, layout=route.new, switch=switch, switches=switches, is_closed=True
+        )
+        task.stage = Stage.DECIDED
+        world.sites[HOME].lift()
+        ends = ("home" if HOME in layout.owners else "groups" for layout in (route.old, route.new))
+        world.counts["switched from {} to {}".format(*ends)] += 1
+        world.counts["trimmed"] += any(name in route.move.sources for name in route.kept)
+
+    def _conclude(self, switch: int) -> None:
+        world, task = self._world, self._world.task
+        if task is None or task.stage is not Stage.DECIDED or switch != world.catalog.switch:
+            return
+        world.catalog = replace(world.catalog, is_closed=False)
+        if task.back is None:
+            task.stage = Stage.DROPPING
+        else:
+            task.route, task.back, task.stage, task.attempts = task.back, None, Stage.FOLLOWING, 0
+
+    # The way to a site
+
+    def _send(
+        self, kind: str, name: str, act: Callable[[], Found], alone: Callable[[], Any] = lambda: None
+    ) -> Life[Found]:
+        """What a site answers. alone: what a home's primary answers that is cut off. Raises errors.Error."""
+        world, weather = self._world, self._weather
+        yield world.travel_s()
+        fault, luck = None, world.rng.random()
+        if luck < (weather.aimed if kind == weather.kind else weather.others) and world.is_faulty:
+            fault = world.rng.choice(FAULTS) if luck < weather.others else weather.fault
+            yield from self._strike(fault, kind, name, act)
+        if world.term != self.term:
+            if self._fate == "dies":
+                raise DiedError
+            world.counts["asked by a deposed coordinator"] += 1
+            if name == HOME and self._fate == "is cut off":
+                if kind not in _NEEDS_NO_LOG:
+                    raise OperationalError("another node is the primary")
+                return alone()
+        answer = act()
+        if kind in ("Fence", "Drop"):
+            for arrive in world.held_up.pop(name, ()):
+                world.events.after(world.rng.random() * REST_S, arrive)
+        if fault == "answer lost":
+            if world.rng.random() < 0.3:
+                world.fail_over(name)
+            raise _lost()
+        return answer
+
+    def _strike(self, fault: str, kind: str, name: str, act: Callable[[], object]) -> Life[None]:
+        """Have something go wrong before a request arrives. Raises errors.Error if it does not arrive in time."""
+        world, rng = self._world, self._world.rng
+        world.tell(f"attempt {self._epoch}: {kind} at {name!r}: {fault}")
+        world.counts[fault] += 1
+        if fault == "request late":
+            arrive = partial(self._arrive_late, f"{kind} at {name!r}", act)
+            if rng.random() < 0.5:
+                world.held_up.setdefault(name, []).append(arrive)
+            else:
+                world.events.after(rng.random() ** 3 * LATE_S, arrive)
+        if fault.startswith("request"):
+            raise _lost()
+        if fault == "site lost":
+            world.fail_over(rng.choice(list(world.sites)))
+        elif fault == "deposed" and world.term == self.term:
+            world.fail_over(HOME)
+        if fault != "answer lost":
+            yield rng.random() ** 2 * (LATE_S if fault == "deposed" else LATE_S / 4)
+
+    def _arrive_late(self, what: str, act: Callable[[], object]) -> None:
+        with suppress(Error):
+            act()
+            self._world.tell(f"{what} has arrived late, and is not refused")
+
+
+def _lost() -> OperationalError:
+    return OperationalError("the connection was lost", sqlstate="08006", outcome_known=False)
+
+
+def _differing(due: Sequence[Row], there: Sequence[Row], bits: int) -> dict[int, int]:
+    """The buckets that differ, with the number of rows on the side that has more."""
+    if sorted(due) == sorted(there):
+        return {}
+    balance = Counter(due)
+    balance.subtract(there)
+    sizes = Counter(bucket_of(row, bits) for row in due) | Counter(bucket_of(row, bits) for row in there)
+    return {bucket: sizes[bucket] for bucket in (bucket_of(row, bits) for row in balance if balance[row])}
+
+
+def _backwards(steps: Steps[None]) -> Steps[None]:
+    """The same questions, the last one first."""
+    *swaps, conclusion = steps
+    for wanted in (conclusion, *swaps):  # noqa: UP028  (a tuple takes no answers)
+        yield wanted
