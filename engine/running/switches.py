@@ -94,7 +94,9 @@ def check_snapshot(context: Context, statement: Statement) -> None:
 def _closed(context: Context, catalog: Catalog) -> list[Table]:
     """A transaction that has changed groups goes on to their own fences: they cannot be set before it has ended."""
     has_begun = context.group_sessions is not None and bool(context.group_sessions.changed)
-    tables = catalog.ready_tables() if has_begun else catalog.listed_tables()
+    tables = [*(catalog.ready_tables() if has_begun else catalog.listed_tables())]
+    if not has_begun:  # A group may have nothing but the shadow yet.
+        tables += [table for shadow in catalog.resharding.shadows for table in shadow.tables]
     return [table for table in tables if table.key in catalog.resharding.closed]
 
 

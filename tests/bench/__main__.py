@@ -23,6 +23,7 @@ from . import (
     pgbench,
     point,
     reads,
+    reshard,
     route,
     shell,
     spread,
@@ -397,6 +398,27 @@ def larger_command(
 ) -> None:
     """Keep a table that no node has room for."""
     context.exit(0 if larger.run(megabytes, disk, count, of, replicas) else 1)
+
+
+@main.command("reshard")
+@click.option("--rows", default=2_000_000, show_default=True, type=click.IntRange(min=1000))
+@click.option(
+    "--kills", default=0, show_default=True, type=click.IntRange(min=0), help="Rounds with a SIGKILL."
+)
+@click.option("--groups", "count", default=0, type=click.IntRange(min=0), help="Keep the table over so many.")
+@click.option("--seed", default=1, show_default=True)
+@click.pass_context
+def reshard_command(context: click.Context, rows: int, kills: int, count: int, seed: int) -> None:
+    """Change the layout of a table on three nodes while eight sessions use it."""
+    context.exit(0 if reshard.run(rows, kills, count, seed) else 1)
+
+
+@main.command("consistent")
+@click.option("--rows", default=500_000, show_default=True, type=click.IntRange(min=1000))
+@click.pass_context
+def consistent_command(context: click.Context, rows: int) -> None:
+    """Give a table that is sharded by consistent hash a fifth shard."""
+    context.exit(0 if reshard.consistent(rows) else 1)
 
 
 if __name__ == "__main__":

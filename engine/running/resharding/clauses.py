@@ -12,15 +12,13 @@ from typing import TYPE_CHECKING
 
 from ...catalog.definition import Shape, check_keys
 from ...catalog.model import Table
-from ...catalog.resharding import Layout, TableKey
+from ...catalog.resharding import Layout
 from ...errors import NotSupportedError, ProgrammingError
 from ...sharding import Strategy
 from ...sharding.consistent import MAX_SHARDS
 from ...sql.clauses import CreateTable, ShardClause
 from ...sql.constraints import indexed_columns
-from ..changing.targets import WriteTargets
 from ..defining import shape
-from ..defining.foreign_keys import keys_to
 from ..grouped.definitions.placing import groups_for, parts_in
 from ..grouped.definitions.tables import PARTS
 from . import layouts, parts, planning
@@ -31,16 +29,6 @@ if TYPE_CHECKING:
 
 _COUNTED = ("hash", "consistent hash", "spread")
 """Strategies whose shards are alike, and only counted."""
-
-
-def together(sites: Sites, names: Sequence[TableKey]) -> Layout:
-    """The layout of tables and of all that foreign keys link to them, the first one first. Raises errors.Error."""
-    gateway, linked = sites.context.gateway, list(names)
-    for name in linked:
-        table = gateway.catalog.table(*name)
-        related = () if table is None else gateway.shared(WriteTargets).related(table)
-        linked += [other.key for other in related if other.key not in linked]
-    return layouts.layout_of(gateway.catalog, linked)
 
 
 def altered(sites: Sites, current: Layout, clause: ShardClause) -> Layout:
@@ -81,14 +69,13 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
     """A layout with each table behind those that it refers to. Raises NotSupportedError if they cannot move."""
     catalog = sites.context.gateway.catalog
     current = layouts.layout_of(catalog, [table.key for table in wanted.tables])
+    layouts.check_unlinked(sites.context.gateway, current)
     blueprints = planning.described(sites, current, wanted).blueprints
     for table, blueprint in zip(current.tables, blueprints, strict=True):
         if table.name.lower() in blueprint.parents:
-            raise _has_key(table, "refers to itself, and DuckDB takes such rows only one by one")
-        if table.foreign_keys or keys_to(catalog, table):
-            raise _has_key(table, "links it to another reference table")
+            raise layouts.held_by_key(table, "refers to itself, and DuckDB takes such rows only one by one")
         if blueprint.parents and wanted.groups:
-            raise _has_key(table, "cannot be kept over groups")
+            raise layouts.held_by_key(table, "cannot be kept over groups")
     return replace(wanted, tables=tuple(wanted.tables[number] for number in planning.in_order(blueprints)))
 
 
@@ -130,7 +117,8 @@ def _part_count(plan: planning.Plan, clause: ShardClause) -> int | None:
     """Of a strategy that only counts them; None for the database's default."""
     current, groups = layouts.strategy_of(plan.source), clause.groups
     if not groups:
-        return clause.shards or (None if current.kind == "reference" else sum(plan.shards.values()))
+        is_told = clause.shards is not None or current.kind == "reference"
+        return clause.shards if is_told else sum(plan.shards.values())
     if clause.kind == "spread":
         return len(groups)
     if plan.source.groups and current.kind == clause.kind and current.shard_count >= 4 * len(groups):
@@ -192,10 +180,3 @@ def _check_linked(plan: planning.Plan, strategy: Strategy, position: int) -> Non
             hint="Leave CASCADE out, or drop the foreign key that links them.",
             position=position,
         )
-
-
-def _has_key(table: Table, why: str) -> NotSupportedError:
-    return NotSupportedError(
-        f'the rows of "{table.name}" cannot get another place: a foreign key {why}',
-        hint="Drop the foreign key first.",
-    )

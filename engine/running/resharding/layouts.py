@@ -9,12 +9,15 @@ from ...catalog.colocation import are_alike, colocated
 from ...catalog.grouped import ByGroup
 from ...catalog.model import Catalog, GroupedTable, Table
 from ...catalog.resharding import Layout, TableKey
-from ...errors import ProgrammingError
+from ...errors import NotSupportedError, ProgrammingError
 from ...groups.steps import HOME
 from ...system_tables.grouped import clause_of
 from ...types import quote_identifier
+from ..changing.targets import WriteTargets
+from ..defining.foreign_keys import keys_to
 
 if TYPE_CHECKING:
+    from ...gateway.gateway import Gateway
     from ...sharding import Strategy
 
 _DEALT = "system.main.hash(rowid)"
@@ -33,6 +36,34 @@ def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
         tables.append(table)
         groups = () if one is None else one.groups
     return Layout(tuple(tables), groups)
+
+
+def together(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
+    """That of tables and of all that DuckDB's foreign keys link to them, the first one first. Raises errors.Error."""
+    linked = list(names)
+    for name in linked:
+        table = gateway.catalog.table(*name)
+        related = () if table is None else gateway.shared(WriteTargets).related(table)
+        linked += [other.key for other in related if other.key not in linked]
+    return layout_of(gateway.catalog, linked)
+
+
+def check_unlinked(gateway: Gateway, layout: Layout) -> None:
+    """Raise NotSupportedError if a foreign key links its tables to others, or is one that duckraft keeps."""
+    for table in () if layout.groups else layout.tables:
+        if table.foreign_keys or keys_to(gateway.catalog, table):
+            raise held_by_key(table, "links it to a reference table")
+    others = together(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
+    if others:
+        raise held_by_key(layout.tables[0], f'links it to "{others[0].name}", which is newer than the task')
+
+
+def held_by_key(table: Table, why: str) -> NotSupportedError:
+    """That a foreign key keeps a table where it is."""
+    return NotSupportedError(
+        f'the rows of "{table.name}" cannot get another place: a foreign key {why}',
+        hint="Drop the foreign key first.",
+    )
 
 
 def strategy_of(layout: Layout) -> Strategy:

@@ -36,12 +36,16 @@ Counts = Mapping[tuple[int, int], int]
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """How tables get from one layout to another. blueprints: of the tables. shards: how many each source site has."""
+    """How tables get from one layout to another. blueprints: of the tables. shards: how many each source site has.
+
+    macros: the texts of those that their indexes may call.
+    """
 
     source: Layout
     target: Layout
     blueprints: tuple[Blueprint, ...]
     shards: Mapping[str, int]
+    macros: tuple[str, ...]
     kept: tuple[Kept, ...] = ()
     progress: Progress = field(default_factory=Progress)
 
@@ -62,7 +66,7 @@ class Plan:
             )
             for one, table in zip(self.blueprints, self.source.tables, strict=True)
         ]
-        return hashlib.sha256(repr(told).encode()).hexdigest()[:32]
+        return hashlib.sha256(repr((told, self.macros)).encode()).hexdigest()[:32]
 
     @property
     def targets(self) -> tuple[str, ...]:
@@ -154,7 +158,11 @@ def described(sites: Sites, source: Layout, target: Layout) -> Plan:
         for site in layouts.sites_of(source)
     }
     shards = {site: len(blueprints[0].table.placements) for site, blueprints in told.items()}
-    return Plan(source, target, tuple(next(iter(told.values()))), shards)
+    blueprints = tuple(next(iter(told.values())))
+    called = " ".join(keys for one in blueprints for _, _, keys, _ in one.indexes).lower()
+    macros = [one for one in sites.context.gateway.catalog.definitions if one.kind == "MACRO"]
+    is_called = any(one.name.lower() in called for one in macros)  # One may call another.
+    return Plan(source, target, blueprints, shards, tuple(one.sql for one in macros if is_called))
 
 
 def counted(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:

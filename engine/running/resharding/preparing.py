@@ -32,6 +32,7 @@ def planned(sites: Sites, wanted: Layout, *, may_keep: bool) -> tuple[Plan, bool
     catalog = sites.context.gateway.catalog
     source = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     _check_keys(source, wanted)
+    layouts.check_unlinked(sites.context.gateway, source)
     target = _beside_twin(catalog, wanted)
     plan = planning.counted(sites, planning.described(sites, source, target), may_keep=may_keep)
     first, files = source.tables[0], target.tables[0].placements

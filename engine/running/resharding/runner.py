@@ -200,7 +200,7 @@ class _Runner:
             changes = {"stage": Stage.PLANNING}
         elif task.stage in UNDECIDED and not will_pass:
             changes = {"stage": Stage.CLEANING, "outcome": Outcome.FAILED, "trouble": trouble}
-        elif task.stage is Stage.REVERSIBLE and (is_outdated(error) or error.sqlstate == "42P01"):
+        elif task.stage is Stage.REVERSIBLE and (is_outdated(error) or error.sqlstate in ("42P01", "0A000")):
             gone = Trouble("the old side is given up, since a definition has changed", "55000")
             changes = {"stage": Stage.CLEANING, "is_reversing": False, "trouble": gone}
         elif task.stage is Stage.REVERSIBLE and not will_pass:

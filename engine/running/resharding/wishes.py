@@ -36,7 +36,7 @@ def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
     """The layout that a statement about one table asks for, with the tables that go along. Raises errors.Error."""
     goes_alone = request.verb is Verb.ALTER and not request.cascades
     names = [name] if goes_alone else layouts.colocated_with(sites.context.gateway.catalog, name)
-    current = clauses.together(sites, names)
+    current = layouts.together(sites.context.gateway, names)
     match request.verb:
         case Verb.ALTER:
             return clauses.altered(sites, current, request.clause)
@@ -77,7 +77,7 @@ def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
             continue
         beside = layouts.colocated_with(catalog, table.key)
         free = [key for key in beside if not layouts.layout_of(catalog, [key]).tables[0].is_pinned]
-        current = clauses.together(sites, free)
+        current = layouts.together(sites.context.gateway, free)
         seen.update(one.key for one in current.tables)
         if current.groups:
             yield _evened(sites, current, groups)

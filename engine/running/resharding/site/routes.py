@@ -84,9 +84,9 @@ class Leg:
 
     def literals(self, keys: Collection[Hashable] | None) -> list[tuple[str, ...]] | None:
         """Keys as locks have them, for a scope; None if they do not tell which rows are meant."""
-        types = types_of(self.table.strategy.key)
-        if keys is None or not types:
+        if keys is None or not self.table.shard_key:
             return None
+        types = types_of(self.table.strategy.key)
         try:
             return [
                 tuple(

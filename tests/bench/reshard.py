@@ -1,0 +1,153 @@
+"""A table gets other layouts on a cluster while eight sessions insert, update and read by key, without a pause.
+
+With kills, each round begins the next change and ends a node while it is at a stage that chance has picked.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+import tempfile
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import click
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from tests.cluster import ledger
+from tests.cluster.groups import places
+from tests.cluster.processes import Cluster, Node
+
+from .grouped import wait_for_groups
+
+WAIT_GOAL_S, MOVED_GOAL = 0.5, 0.25
+_ALONE_S = 8.0
+_PATIENCE_S = 1800.0
+_SETTLED = ("done", "reversible", "reversed", "cancelled", "failed")
+
+
+def changes(rows: int) -> list[str]:
+    """From four shards by hash, and back there."""
+    bounds = ", ".join(f"({rows * part // 16})" for part in range(1, 16))
+    return [
+        "ALTER TABLE ledger SHARDS 16",
+        f"ALTER TABLE ledger SHARD BY RANGE (id) (VALUES LESS THAN {bounds}, MAXVALUE)",
+        "REVERSE TASK {last}",
+        "ALTER TABLE ledger SHARDS 4",
+    ]
+
+
+def run(rows: int, kills: int, groups: int, seed: int) -> bool:
+    """Print how long each change takes, and the longest wait of a write. Returns whether the goals were reached."""
+    with (
+        tempfile.TemporaryDirectory(prefix="duckraft-reshard-") as folder,
+        Cluster(Path(folder), 3) as cluster,
+    ):
+        made = places(list(cluster.nodes), groups, 3) if groups else {}
+        for name, members in made.items():
+            cluster["n1"].ask(f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(members)})")
+        where = f" ON GROUPS ({', '.join(made)})" if made else ""
+        ledger.load(cluster["n1"], f"SHARD BY HASH (id) SHARDS 4{where}", rows)
+        with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows) as sessions:
+            is_fast = _with_kills(cluster, sessions, kills, seed) if kills else _in_turn(cluster, sessions)
+        wrong = [*sessions.check(cluster["n2"]), *cluster.bugs()]
+        wrong += [
+            str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _PATIENCE_S) if "differs" in str(row)
+        ]
+    return report(sessions, wrong) and is_fast and bool(kills or not sessions.errors)
+
+
+def report(sessions: ledger.Ledger, wrong: list[str]) -> bool:
+    """Print what the sessions have met. Returns whether nothing was wrong."""
+    click.echo(f"{len(sessions.writes)} writes acknowledged, {sum(sessions.errors.values())} errors")
+    for message, count in sessions.errors.most_common():
+        click.echo(f"  {count} × {message}")
+    click.echo("\n".join(wrong[:20]) or "no row lost, doubled or read wrong")
+    return not wrong
+
+
+def alone(sessions: ledger.Ledger, duration_s: float = _ALONE_S) -> tuple[float, float]:
+    """Print and give the rate, and the longest wait, while nothing moves."""
+    begun_s = time.monotonic()
+    time.sleep(duration_s)
+    return told(sessions, "nothing moves", begun_s)
+
+
+def told(sessions: ledger.Ledger, what: str, begun_s: float) -> tuple[float, float]:
+    """Print and give the rate, and the longest wait, since a moment."""
+    rate, longest_s = sessions.since(begun_s)
+    taken_s = time.monotonic() - begun_s
+    click.echo(f"{what[:44]:44} {taken_s:6.1f} s {rate:6.0f} writes a second, longest wait {longest_s:.2f} s")
+    return rate, longest_s
+
+
+def _in_turn(cluster: Cluster, sessions: ledger.Ledger) -> bool:
+    time.sleep(_ALONE_S / 2)
+    alone(sessions)
+    last, longest_s = 0, 0.0
+    for sql in changes(sessions.rows):
+        begun_s = time.monotonic()
+        ((last, *_),) = cluster["n2"].ask(sql.format(last=last), _PATIENCE_S)
+        time.sleep(1)  # Who has waited at the switch is done by then.
+        longest_s = max(longest_s, told(sessions, sql.format(last=last), begun_s)[1])
+    alone(sessions)
+    click.echo(f"longest wait of a write: {longest_s:.2f} s (goal: ≤ {WAIT_GOAL_S})")
+    return longest_s <= WAIT_GOAL_S
+
+
+def _with_kills(cluster: Cluster, sessions: ledger.Ledger, kills: int, seed: int) -> bool:
+    chance, last, waits = random.Random(seed), 0, []
+    for number, sql in zip(range(kills), itertools.cycle(changes(sessions.rows)), strict=False):
+        primary = cluster.primary()
+        victim = primary if chance.random() < 0.7 else chance.choice(list(cluster.nodes.values()))
+        watcher = next(node for node in cluster.nodes.values() if node is not victim)
+        stage = chance.choice(["planning", "copying", "following", "following", "cleaning"])
+        begun_s = time.monotonic()
+        ((last, *_),) = watcher.ask(f"{sql.format(last=last)} NOWAIT", _PATIENCE_S)
+        _reach(watcher, last, (stage, "reversing", *_SETTLED))
+        time.sleep(chance.random() * (1.0 if stage in ("copying", "following") else 0.05))
+        state = _reach(watcher, last, None)
+        victim.kill()
+        ended = _reach(watcher, last, _SETTLED)
+        time.sleep(1)
+        what = f"{number + 1}: {victim.name}{'*' * (victim is primary)} at {state}, {ended}"
+        waits.append(told(sessions, what, begun_s)[1])
+        if ended in ("cancelled", "failed"):
+            sessions.wrong.append(f"task {last} has ended as {ended}")
+        victim.start()
+        cluster.wait_until_healthy()
+        wait_for_groups(cluster)
+    waits.sort()
+    click.echo(
+        f"* the primary. Longest wait in a round: median {waits[kills // 2]:.2f} s, most {waits[-1]:.2f} s"
+    )
+    return True
+
+
+def _reach(node: Node, task: int, states: tuple[str, ...] | None) -> str:
+    """The state of a task once it is one of these; for None, at once."""
+    ends_s = time.monotonic() + _PATIENCE_S
+    while time.monotonic() < ends_s:
+        with suppress(Error):
+            for (state,) in node.ask(f"SELECT state FROM duckraft.tasks WHERE task = {task}"):
+                if states is None or state in states:
+                    return state
+        time.sleep(0.1)
+    raise TimeoutError(f"task {task} has not come to {states}")
+
+
+def consistent(rows: int) -> bool:
+    """Print how many rows have another shard than before, and how many were copied."""
+    with Database.open(None) as database, database.session() as session:
+        session.execute(f"CREATE TABLE t {ledger.COLUMNS} SHARD BY CONSISTENT HASH (id) SHARDS 4")
+        session.execute(f"INSERT INTO t SELECT i, 0, md5(i::VARCHAR) FROM range({rows}) r(i)")
+        before = [shard.rows for shard in database.sharding.shards("t")]
+        ((*_, copied, moved, _, seconds),) = session.execute("ALTER TABLE t SHARDS 5").fetchall()
+        after = [shard.rows for shard in database.sharding.shards("t")]
+    click.echo(f"rows by shard: {before} → {after}, in {seconds} s")
+    click.echo(
+        f"{moved / rows:.1%} have another shard (goal: ≤ {MOVED_GOAL:.0%}); {copied / rows:.1%} were copied"
+    )
+    return moved / rows <= MOVED_GOAL

@@ -1,0 +1,159 @@
+"""Sessions that insert, update and read by key, and know what the table must have: what they were told is done.
+
+Each has keys of its own. After a write whose outcome nobody knows, it reads the row, and believes either state.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import random
+import threading
+import time
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
+
+from duckraft.engine.errors import Error
+from duckraft.proxy.client import connect_remote
+from tests.cluster.processes import Node
+
+SESSIONS = 8
+COLUMNS = "(id BIGINT PRIMARY KEY, version INTEGER NOT NULL, payload VARCHAR)"
+_LOAD_ROWS = 250_000
+
+
+def load(node: Node, clause: str, rows: int, payload_bytes: int = 32) -> None:
+    """Make the table `ledger`, with so many rows that nobody has written yet."""
+    node.ask(f"CREATE TABLE ledger {COLUMNS} {clause}")
+    payload = " || ".join(f"md5((i + {part})::VARCHAR)" for part in range(payload_bytes // 32))
+    step = _LOAD_ROWS * 32 // payload_bytes
+    for first in range(0, rows, step):
+        last = min(first + step, rows)
+        node.ask(f"INSERT INTO ledger SELECT i, 0, {payload} FROM range({first}, {last}) r(i)", 600)
+
+
+@dataclass(frozen=True)
+class Write:
+    """ended_s: by `time.monotonic`. waited_s: from its first try until it was done."""
+
+    ended_s: float
+    waited_s: float
+
+
+@dataclass
+class Ledger:
+    """rows: how many `load` has made. versions: of the keys that were written. errors: by SQLSTATE."""
+
+    urls: Sequence[str]
+    rows: int
+    versions: dict[int, int] = field(default_factory=dict)
+    writes: list[Write] = field(default_factory=list)
+    errors: Counter[str] = field(default_factory=Counter)
+    wrong: list[str] = field(default_factory=list)
+    _over: threading.Event = field(default_factory=threading.Event)
+    _threads: list[threading.Thread] = field(default_factory=list)
+
+    def __enter__(self) -> Ledger:
+        self._threads = [threading.Thread(target=self._work, args=[number]) for number in range(SESSIONS)]
+        for thread in self._threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._over.set()
+        for thread in self._threads:
+            thread.join()
+
+    def since(self, begun_s: float) -> tuple[float, float]:
+        """The writes a second since a moment, and the longest wait among them."""
+        waits = [write.waited_s for write in list(self.writes) if write.ended_s >= begun_s]
+        return len(waits) / (time.monotonic() - begun_s), max(waits, default=float("inf"))
+
+    def check(self, node: Node) -> list[str]:
+        """All that was wrong, and is, once the sessions have ended."""
+        written = node.ask("SELECT id, version FROM ledger WHERE version > 0 ORDER BY id", 600)
+        lost = set(self.versions.items()).symmetric_difference(written)
+        counted = "count(*), count(DISTINCT id), count(*) FILTER (left(payload, 32) <> md5(id::VARCHAR))"
+        expected = self.rows + sum(key >= self.rows for key in self.versions)
+        (found,) = node.ask(f"SELECT {counted} FROM ledger", 600)
+        return [
+            *self.wrong,
+            *([f"{len(lost)} rows differ, such as {min(lost)}"] if lost else []),
+            *(
+                [f"(rows, keys, damaged) are {found}, not {expected} rows"]
+                * (found != (expected, expected, 0))
+            ),
+        ]
+
+    def _work(self, number: int) -> None:
+        chance, new = random.Random(number), iter(range(self.rows + number, 1 << 62, SESSIONS))
+        with closing(_Client(self, number)) as client:
+            while not self._over.is_set():
+                is_new = chance.random() < 0.5
+                old = chance.randrange(number, self.rows, SESSIONS)
+                self._write(client, next(new) if is_new else old)
+                self._read(client, chance.choice([old, client.last]))
+
+    def _write(self, client: _Client, key: int) -> None:
+        before, begun_s = self._version(key), time.monotonic()
+        after = (before or 0) + 1
+        sql, values = "UPDATE ledger SET version = ? WHERE id = ?", [after, key]
+        if before is None:
+            payload = hashlib.md5(str(key).encode()).hexdigest()
+            sql, values = "INSERT INTO ledger VALUES (?, ?, ?)", [key, after, payload]
+        while (done := client.run(sql, values)) is None:
+            found = client.version(key)
+            if found == after:
+                break
+            if found != before:
+                self.wrong.append(f"{key} has version {found}, neither {before} nor {after}")
+        if done is not None and done[0] != 1:
+            self.wrong.append(f"a write of {key} has changed {done[0]} rows")
+        self.versions[key], client.last = after, key
+        self.writes.append(Write(time.monotonic(), time.monotonic() - begun_s))
+
+    def _read(self, client: _Client, key: int) -> None:
+        if (found := client.version(key)) != self._version(key):
+            self.wrong.append(f"a read of {key} gave version {found}, not {self._version(key)}")
+
+    def _version(self, key: int) -> int | None:
+        return self.versions.get(key, 0 if key < self.rows else None)
+
+
+class _Client:
+    """One session, which goes to the next node when it has lost its own."""
+
+    def __init__(self, ledger: Ledger, number: int) -> None:
+        self.last = number
+        self._ledger = ledger
+        self._turn = number
+        self._database = self._session = None
+
+    def run(self, sql: str, parameters: list) -> tuple[int, list] | None:
+        """The count and the rows of a statement; None after an error."""
+        try:
+            if self._session is None:
+                self._database = connect_remote(self._ledger.urls[self._turn % len(self._ledger.urls)])
+                self._session = self._database.session()
+            result = self._session.execute(sql, parameters)
+            return result.rowcount, result.fetchall()
+        except Error as error:
+            self._ledger.errors[f"{error.sqlstate} {error.message[:70]}"] += 1
+            if self._session is None or self._session.closed:
+                self.close()
+                self._turn += 1
+            time.sleep(0.01)
+            return None
+
+    def version(self, key: int) -> int | None:
+        while (done := self.run("SELECT version FROM ledger WHERE id = ?", [key])) is None:
+            pass
+        if len(done[1]) > 1:
+            self._ledger.wrong.append(f"{key} is there {len(done[1])} times")
+        return done[1][0][0] if done[1] else None
+
+    def close(self) -> None:
+        if self._database is not None:
+            self._database.close()
+        self._database = self._session = None
