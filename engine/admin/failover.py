@@ -9,8 +9,11 @@ drained (`duckraft.proxy.node.groups.upkeep`).
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from ..coordination.groups import GroupRecords
+from ..coordination.moves import begun_move
 from ..errors import OperationalError, ProgrammingError
 from ..sql.durations import milliseconds, shown
 from ..storage import interruption
@@ -23,7 +26,7 @@ if TYPE_CHECKING:
 
 TIMEOUT_S = 60.0
 """How long a change of nodes may take unless the caller says otherwise."""
-_LOOK_S = 0.1
+_LOOK_S, _GIVEN_S = 0.1, 5.0
 
 
 class Failover:
@@ -84,15 +87,46 @@ class Failover:
     def remove(self, node: str, *, timeout_s: float = TIMEOUT_S) -> None:
         """Have a node belong to the cluster no longer. Its data directory stays, and cannot come back.
 
-        Its groups go on with one replica less, until a new node of its name takes its place, or they are given another.
+        With `balancing = 'on'`, one that is up is drained, and first gives its groups to others, however long that
+        takes. Else its groups go on with one replica less, until a new node of its name takes its place, or they are
+        given another.
         Raises ProgrammingError (42704) for no such node, OperationalError (55006) for one that is up and not drained,
         or up and needed by a group.
         """
         cluster, groups = cluster_of(self._gateway), self._gateway.groups
+        self._give_away(node, timeout_s)
         member = next((one for one in cluster.nodes() if one.name == node), None)
         if groups is not None and member is not None:
             _leave(groups, member)  # First, since it may be needed for the majority that lets it go.
         cluster.remove(node, timeout_s)
+
+    def _give_away(self, node: str, timeout_s: float) -> None:
+        """Where the cluster balances itself: drain a node, and wait while others can take what it keeps."""
+        cluster = cluster_of(self._gateway)
+        records = GroupRecords(cluster.store)
+
+        def state() -> str | None:
+            """That of the node, while it is there and the cluster would do it."""
+            is_on = cluster.configuration()["balancing"] == "on"
+            return next(
+                (one.state for one in cluster.nodes() if one.name == node and one.is_present and is_on), None
+            )
+
+        if state() == "active" and all(self._can_be_taken(node)):
+            self.drain(node, timeout_s=timeout_s)
+            _wait(lambda: state() != "active", timeout_s)  # This node may not have heard of it yet.
+        while state() == "draining" and any(self._can_be_taken(node)):
+            _wait(lambda: all(node not in one.nodes for one in records.read().groups), _GIVEN_S)
+
+    def _can_be_taken(self, node: str) -> list[bool]:
+        """For each group that a node keeps, whether the balancer is going to free the node of it."""
+        from ..balancing.rules import frees  # Late: no other command parses statements.
+        from ..measuring.survey import survey
+
+        state = survey(self._gateway).state
+        move = begun_move(cluster_of(self._gateway).store)
+        moving = None if move is None else move.group
+        return [one.name == moving or frees(state, node, one) for one in state.groups if node in one.nodes]
 
     def set_recovery(self, node: str, strategy: str) -> None:
         """What happens when a node comes back after a failure.
@@ -101,6 +135,14 @@ class Failover:
         is resumed. Raises ProgrammingError (22023) for another one, (42704) for no such node.
         """
         cluster_of(self._gateway).set_recovery(node, _strategy(strategy))
+
+
+def _wait(holds: Callable[[], bool], timeout_s: float) -> None:
+    """Until something holds, or for so long. Raises errors.Error."""
+    ends_s = time.monotonic() + timeout_s
+    while not holds() and time.monotonic() < ends_s:
+        interruption.check()
+        time.sleep(_LOOK_S)
 
 
 def _leave(groups: Groups, node: NodeState) -> None:

@@ -74,6 +74,11 @@ _MODE = re.compile(r"\s*(?:(sync|async)|semi[ _-]?sync\s*(?:\(\s*([1-9]\d?)\s*\)
 ALL_NODES = "all"
 _REPLICAS = re.compile(r"[1-9][0-9]?")
 
+_BALANCING = ("off", "advise", "on")
+_SIZE = re.compile(r"\s*([1-9][0-9]{0,8})\s*([MGT]B)\s*", re.IGNORECASE)
+_UNIT_BYTES = {"MB": 10**6, "GB": 10**9, "TB": 10**12}
+_LOAD = re.compile(r"\s*[1-9][0-9]{0,8}\s*")
+
 _PRINTED = re.compile(r"[!-~]+")
 
 
@@ -118,6 +123,42 @@ def replicas_of(value: str) -> int | None:
             f'invalid value for "replicas": "{value}"', sqlstate="22023", hint="It is all, or 1 to 99."
         )
     return int(text)
+
+
+def _balancing(value: str) -> str:
+    word = value.strip().lower()
+    if word not in _BALANCING:
+        raise ProgrammingError(
+            f'invalid value for "balancing": "{value}"', sqlstate="22023", hint="It is off, advise or on."
+        )
+    return word
+
+
+def size_bytes(value: str) -> int:
+    """The bytes of a size such as `10GB`. Raises ProgrammingError (22023)."""
+    found = _SIZE.fullmatch(value)
+    if found is None:
+        raise ProgrammingError(
+            f'invalid value for "shard_size_limit": "{value}"',
+            sqlstate="22023",
+            hint="It is a whole number with MB, GB or TB, such as 10GB.",
+        )
+    return int(found[1]) * _UNIT_BYTES[found[2].upper()]
+
+
+def _size(value: str) -> str:
+    size_bytes(value)
+    return "".join(value.split()).upper()
+
+
+def _load(value: str) -> str:
+    if not _LOAD.fullmatch(value):
+        raise ProgrammingError(
+            f'invalid value for "shard_load_limit": "{value}"',
+            sqlstate="22023",
+            hint="It is a number of statements a second, 1 or more.",
+        )
+    return value.strip()
 
 
 def _duration(name: str, default: str, least: str, most: str, description: str, zero: str = "") -> Setting:
@@ -233,6 +274,34 @@ _ALL = (
         "How many nodes keep each shard. A cluster of more nodes forms groups, over which new tables with SHARD BY are "
         "spread",
         lambda value: str(replicas_of(value) or ALL_NODES),
+    ),
+    Setting(
+        "balancing",
+        "advise",
+        ", ".join(_BALANCING),
+        "Whether the cluster says what should be split or moved (SHOW ADVICE), and whether it does so by itself",
+        _balancing,
+    ),
+    _duration(
+        "balancing_interval",
+        "30s",
+        "1s",
+        "1h",
+        "How often the primary looks for something to split or move; a load must last for twice as long",
+    ),
+    Setting(
+        "shard_size_limit",
+        "50GB",
+        "a size in MB, GB or TB",
+        "Beyond which a shard is too large, with those of co-located tables, uncompressed",
+        _size,
+    ),
+    Setting(
+        "shard_load_limit",
+        "1000",
+        "1 or more",
+        "Beyond how many statements a second a shard is too busy, with those of co-located tables",
+        _load,
     ),
     Setting(
         "alert_webhook",

@@ -43,7 +43,8 @@ class Group:
     """A group.
 
     id: also of its cluster. nodes: of this cluster, by name; the first founds the group's. is_founded: whether it has
-    done so, which happens once. addresses: where the nodes of the group listen for each other, by node.
+    done so, which happens once. addresses: where the nodes of the group listen for each other, by node. is_formed:
+    whether the cluster has made it by itself.
     """
 
     name: str
@@ -51,6 +52,7 @@ class Group:
     nodes: tuple[str, ...]
     is_founded: bool = False
     addresses: Mapping[str, str] = field(default_factory=dict[str, str])
+    is_formed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +95,7 @@ class GroupRecords:
             return
         names = known.free_names()
         formed = new_groups(free, zones, [group.nodes for group in known.groups], replicas)
-        new = [Group(next(names), secrets.token_hex(16), nodes) for nodes in formed]
+        new = [Group(next(names), secrets.token_hex(16), nodes, is_formed=True) for nodes in formed]
         conditions = tuple(absent(_key(group.name)) for group in new)
         self._store.commit(Transaction(conditions, tuple(map(_put, new))), timeout_s=timeout_s)
 
@@ -188,12 +190,15 @@ def _key(name: str) -> bytes:
 
 def _put(group: Group) -> Put:
     fields = {"name": group.name, "id": group.id, "nodes": group.nodes, "is_founded": group.is_founded}
-    return Put(_key(group.name), json.dumps(fields).encode())
+    return Put(_key(group.name), json.dumps(fields | {"is_formed": group.is_formed}).encode())
 
 
 def _group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group:
     told = json.loads(entry.value)
-    return Group(told["name"], told["id"], tuple(told["nodes"]), told["is_founded"], addresses or {})
+    is_formed = told.get("is_formed", False)
+    return Group(
+        told["name"], told["id"], tuple(told["nodes"]), told["is_founded"], addresses or {}, is_formed
+    )
 
 
 def _known(entries: Iterable[KeyValue]) -> KnownGroups:

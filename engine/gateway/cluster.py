@@ -263,6 +263,10 @@ class Cluster(Protocol):
         """How many sessions a role has on the other nodes, of those that answer in time."""
         ...
 
+    def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
+        """What each other node has measured, as `measuring/meter.py` encodes it, of those that answer in time."""
+        ...
+
     def configuration(self) -> dict[str, str]:
         """All settings of the cluster with their values, defaults too."""
         ...

@@ -22,13 +22,14 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, slots=True)
 class GroupState:
     """A group. nodes: those that keep it. primary: where its changes are made; None while there is none, or nobody
-    tells. present: the nodes that are there and have joined it.
+    tells. present: the nodes that are there and have joined it. is_formed: whether the cluster has chosen its nodes.
     """
 
     name: str
     nodes: tuple[str, ...]
     primary: str | None
     present: tuple[str, ...]
+    is_formed: bool = False
 
 
 @dataclass(frozen=True, slots=True)

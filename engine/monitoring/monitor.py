@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, TypeVar
 from .execution import Execution
 from .figures import Figures
 from .metric import Metric, exposition, families
+from .samples import Samples
 from .shapes import LONGEST_TEXT, Shapes
 from .slow_queries import SlowQueries
 from .statement_metrics import STATEMENT_METRICS
@@ -47,6 +48,7 @@ class Monitor:
         """Whether sessions tell it of their statements."""
         self.traces: Traces | None = None
         """Hears of all statements, too, if somebody wants them traced."""
+        self.samples = Samples()
         self._finished: deque[Execution] = deque()
         """Those that are not counted yet."""
         self._lock = threading.Lock()
@@ -75,6 +77,7 @@ class Monitor:
             self.slow_queries.add(execution)
         if self.traces is not None:
             self.traces.add(execution)
+        self.samples.add(execution.statement, execution.parameters, execution.finished_at)
         # It may wait here for a while: what is large does not.
         execution.statement = execution.statement[:LONGEST_TEXT]
         execution.parameters = execution.measure = None

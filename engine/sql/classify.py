@@ -159,6 +159,7 @@ CATALOG_LISTS = frozenset(
         *("SETTINGS", "CONFIG", "STATE", "VERSION", "LISTS", "USERS", "ROLES", "GRANTS", "AUDIT"),
         *("MEMBERS", "LEADER", "PRIMARY", "REPLICAS", "REPLICATION", "GROUPS", "EVENTS", "CLUSTER"),
         *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
+        *("ADVICE", "SHARD_LOAD", "NODE_LOAD"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
     }
 )
@@ -180,6 +181,7 @@ OF_THE_MOMENT = frozenset(
         *("sessions", "clients", "progress", "stats", "pools", "state", "lists", "audit"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
         *("group_replicas", "alerts", "alert_history", "tasks"),
+        *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
     }
 )

@@ -1,7 +1,7 @@
 """All system tables but those of `shards.py`: what goes on, who is there, what the server, the database and the
 cluster are.
 
-Promises: SHOW, its completion and the reference page are made from `LISTS`. None of them asks a shard.
+Promises: SHOW, its completion and the reference page are made from `LISTS`. None of them reads rows of a shard.
 Leaves to others: filling them (`filling.py`).
 """
 
@@ -12,6 +12,7 @@ from . import (
     access,
     activity,
     alerts,
+    balancing,
     cluster,
     columns,
     definitions,
@@ -38,6 +39,7 @@ OF_THIS_NODE: dict[str, SystemTable] = {
         *access.TABLES,
         *cluster.TABLES,
         *tasks.TABLES,
+        *balancing.TABLES,
         *alerts.TABLES,
         *statements.TABLES,
         *metrics.TABLES,

@@ -238,6 +238,10 @@ class NodeCluster:
         """How many sessions a role has on the other nodes, of those that answer in time."""
         return self._telling.sessions_of(identity, timeout_s)
 
+    def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
+        """What each other node has measured, of those that answer in time."""
+        return self._telling.measured(timeout_s)
+
     def configuration(self) -> dict[str, str]:
         """All settings of the cluster with their values."""
         return self._state.values()

@@ -13,6 +13,7 @@ import sys
 import time
 from contextlib import ExitStack, suppress
 from dataclasses import replace
+from functools import partial
 
 from duckraft.engine.coordination.configuration import ClusterConfiguration
 from duckraft.engine.coordination.groups import GroupRecords
@@ -23,6 +24,7 @@ from ..address import Address
 from ..server import Server
 from ..serving import Announce, prepare_process, serve_clients
 from .alerts import SharedAlerts
+from .balancer import Balancer
 from .cluster import NodeCluster
 from .duties import Duties
 from .groups.groups import NodeGroups
@@ -108,7 +110,9 @@ def _run(options: NodeOptions, announce: Announce) -> None:
         if options.member.cluster is None:
             running.callback(lambda: member.data.database.gateway.close_tasks())
             running.callback(Repeating("tasks", member.data.database.resume_tasks, _TASKS_S).close)
-        if options.member.cluster is not None:
+            note = partial(duties.events.note, "balancing", options.member.name)
+            running.callback(Balancer(member.data.database, note).close)
+        else:
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
             member.data.replica.pacing.rest_s = _GROUP_REST_S
             warm_up(member.data.database, allows_files=options.clients.allow_files)

@@ -1,4 +1,5 @@
-"""What nodes tell each other of themselves: the rows of their system tables, how many sessions a role has.
+"""What nodes tell each other of themselves: the rows of their system tables, how many sessions a role has, their
+load.
 
 Promises: all are asked at the same time, and whoever does not answer in time keeps nobody.
 Leaves to others: which tables (`duckraft.engine.system_tables.everywhere`), who may read them.
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
     from .duties import Duties
 
-_ROWS, _SESSIONS = "rows", "sessions of role"
+_ROWS, _SESSIONS, _MEASURED = "rows", "sessions of role", "measured"
 
 
 class Telling:
@@ -37,6 +38,7 @@ class Telling:
         self._duties = duties
         links.serve(_ROWS, self._answer)
         links.serve(_SESSIONS, self._answer_sessions)
+        links.serve(_MEASURED, self._answer_measured)
 
     def ask(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
         """The rows of a system table on each other node, by its name, or why there are none."""
@@ -47,6 +49,11 @@ class Telling:
         """How many sessions a role has on the other nodes, of those that answer in time."""
         told = self._ask_all(_SESSIONS, identity, timeout_s).values()
         return sum(int(one) for one in told if not isinstance(one, Error))
+
+    def measured(self, timeout_s: float) -> Mapping[str, bytes]:
+        """What the other nodes have measured, of those that answer in time."""
+        told = self._ask_all(_MEASURED, "", timeout_s)
+        return {name: one for name, one in told.items() if not isinstance(one, Error)}
 
     def _ask_all(self, service: str, request: str, timeout_s: float) -> dict[str, bytes | Error]:
         """What each other node answers, by its name."""
@@ -67,6 +74,14 @@ class Telling:
 
     def _answer_sessions(self, _: Peer, request: bytes) -> Iterable[bytes]:
         return [b"%d" % self._gateway.access.sessions_of(request.decode())]
+
+    def _answer_measured(self, _: Peer, _request: bytes) -> Iterable[bytes]:
+        from duckraft.engine.measuring.meter import (  # Late: a node starts sooner without the parser.
+            Meter,
+            encode,
+        )
+
+        return [encode(self._gateway.shared(Meter).read())]
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
         name = request.decode()

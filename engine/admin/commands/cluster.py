@@ -176,7 +176,8 @@ COMMANDS = (
     ),
     Command(
         "REMOVE NODE node",
-        "Remove a node from the cluster and its groups; its process ends. It must be drained or down.",
+        "Remove a node from the cluster and its groups; its process ends. It must be drained or down; with"
+        " `balancing = 'on'` it is drained, and first gives its groups to others.",
         "REMOVE NODE n3",
         _GROUP,
         Right.OPERATE,

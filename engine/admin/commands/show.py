@@ -21,6 +21,7 @@ _MONITORED = frozenset(
         *("sessions", "clients", "progress", "stats", "pools", "audit", "settings"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
         *("group_replicas", "alerts", "alert_history", "tasks"),
+        *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
     }
 )
@@ -47,6 +48,8 @@ _EXAMPLES = {
     "replicas": "SHOW REPLICAS WHERE lag_s > 1 ORDER BY lag_s DESC",
     "groups": "SHOW GROUPS WHERE primary_node IS NULL",
     "group_replicas": "SHOW GROUP_REPLICAS WHERE NOT in_sync",
+    "advice": "SHOW ADVICE WHERE statement IS NOT NULL",
+    "shard_load": "SHOW SHARD_LOAD ORDER BY reads_per_s + writes_per_s DESC LIMIT 5",
     "events": "SHOW EVENTS WHERE event = 'primary' ORDER BY happened_at DESC LIMIT 5",
     "tasks": "SHOW TASKS WHERE state <> 'done'",
     "alerts": "SHOW ALERTS WHERE state <> 'ok'",

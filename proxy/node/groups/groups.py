@@ -190,6 +190,5 @@ class NodeGroups:
         told = self._guest(group).standing() if group.is_founded else ()
         present = {node_of_member(one.name) for one in told if one.is_present}
         primary = next((node_of_member(one.name) for one in told if one.is_primary), None)
-        return GroupState(
-            group.name, group.nodes, primary, tuple(node for node in group.nodes if node in present)
-        )
+        there = tuple(node for node in group.nodes if node in present)
+        return GroupState(group.name, group.nodes, primary, there, group.is_formed)

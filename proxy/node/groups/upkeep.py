@@ -1,6 +1,6 @@
 """What the primary of the home cluster sees to in all groups.
 
-Promises: the settings of the home cluster hold in its groups, but for those of its alerts. A node that is drained
+Promises: the settings of the home cluster hold in its groups, but for those of alerts and balancing. A drained node
 is so in its groups, too, unless all of theirs are. Where a node was replaced by another one of its name, the group has
 the new one, and does not count the old one any longer. Where the cluster has more nodes than replicas, those that keep
 no group form some. A node is the primary of several groups only where the others of theirs have as much to do.
@@ -27,7 +27,15 @@ from .guest import Guest
 _LOOK_S = 1.0
 _PART_S = 30.0
 """How often it is looked at where the primaries are."""
-_OF_HOME = frozenset({"alert_webhook", "cluster_name", "replicas"})
+_CALM_LOOKS = 4
+"""With balancing, rows follow new groups at once. Nodes that join together should be there first: six form two
+groups of three, but four form four."""
+_OF_HOME = frozenset(
+    {
+        *("alert_webhook", "cluster_name", "replicas"),
+        *("balancing", "balancing_interval", "shard_size_limit", "shard_load_limit"),
+    }
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +63,8 @@ class Upkeep:
         self._part_at_s = 0.0
         self._formed: object = None
         """The nodes and the number of replicas for which there are groups by now."""
+        self._calm: tuple[object, int] = None, 0
+        """The nodes at the last look, and at how many looks before they were the same."""
         self._repeating = Repeating("groups' upkeep", self.look, _LOOK_S)
 
     def close(self) -> None:
@@ -82,6 +92,9 @@ class Upkeep:
         replicas = replicas_of(self._home.settings().get("replicas", ALL_NODES))
         zones = {one.name: one.zone for one in self._home.members() if one.state is MemberState.ACTIVE}
         if replicas is None or len(zones) <= replicas or self._formed == (zones, replicas):
+            return
+        self._calm = zones, self._calm[1] + 1 if self._calm[0] == zones else 0
+        if self._home.settings().get("balancing") == "on" and self._calm[1] < _CALM_LOOKS:
             return
         self._records.form(zones, replicas)
         self._formed = zones, replicas

@@ -40,7 +40,7 @@ class FakeCluster:
     """It is asked at `n1`, the primary; `n2` leads the store.
 
     told: what it was told to do. settings: those that were set. sums: what `checksums` gives.
-    elsewhere: what other nodes tell of themselves.
+    elsewhere, measured: what other nodes tell of themselves.
     """
 
     node = "n1"
@@ -57,6 +57,7 @@ class FakeCluster:
         self.has_quorum = True
         self.without_primary_s: float | None = None
         self.elsewhere: dict[str, Sequence[Row] | Error] = {}
+        self.measured: dict[str, bytes] = {}
         self._changed = threading.Condition()
 
     @property
@@ -84,6 +85,9 @@ class FakeCluster:
 
     def rows_elsewhere(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
         return self.elsewhere
+
+    def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
+        return self.measured
 
     def nodes(self) -> Sequence[NodeState]:
         return list(self.members.values())
@@ -173,7 +177,10 @@ class FakeGroups:
         known = self._records.read().groups
         present = {one.name: tuple(node for node in one.nodes if node not in self.absent) for one in known}
         primaries = {name: None if name in self.lost else nodes[0] for name, nodes in present.items()}
-        return [GroupState(one.name, one.nodes, primaries[one.name], present[one.name]) for one in known]
+        return [
+            GroupState(one.name, one.nodes, primaries[one.name], present[one.name], one.is_formed)
+            for one in known
+        ]
 
     def release(self, group: str, nodes: Collection[str]) -> None:
         self.released.append((group, tuple(nodes)))

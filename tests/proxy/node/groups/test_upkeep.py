@@ -159,3 +159,21 @@ def test_a_drained_node_is_given_no_primary(home: Fixture) -> None:
     home.members[1] = replace(home.members[1], state=MemberState.DRAINING)
     home.upkeep.look()
     assert home.guest.got("FAILOVER") == []
+
+
+def test_groups_do_not_balance_themselves(home: Fixture) -> None:
+    home.settings = {"balancing": "on", "shard_size_limit": "1MB", "failure_timeout": "1s"}
+    home.upkeep.look()
+    assert home.guest.got("SET") == ["SET CLUSTER failure_timeout = '1s'"]
+
+
+def test_with_balancing_nodes_that_join_together_form_groups_together(home: Fixture) -> None:
+    home.settings = {"replicas": "3", "balancing": "on"}
+    for count in (4, 4, 5, 5, 6, 6, 6, 6, 6):
+        home.members = [Member(f"n{number}", "", "", number=number) for number in range(1, count + 1)]
+        home.upkeep.look()
+    groups = home.records.read().groups
+    assert [(one.nodes, one.is_formed) for one in groups] == [
+        (("n1", "n2", "n3"), True),
+        (("n4", "n5", "n6"), True),
+    ]

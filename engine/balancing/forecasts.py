@@ -1,0 +1,62 @@
+"""What will be amiss if the trends go on: disks that fill, shards that get too large or too busy.
+
+Promises: nothing is done because of a forecast. Sizes are foretold for a week, loads for a day.
+Leaves to others: finding trends (`trends.py`), shards that are beyond a limit already (`shards.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from .advice import Advice, Kind, load_text, size_text, time_text
+from .shards import about
+from .state import Node, State
+
+HOUR_S, DAY_S = 3600, 86_400
+_WEEK_S = 7 * DAY_S
+
+
+def full_in_s(node: Node) -> float | None:
+    """When the disk of a node is full by its trend; None if it does not fill."""
+    if node.free_bytes is None or node.free_trend is None:
+        return None
+    return _reached_in_s(node.free_bytes, -node.free_trend)
+
+
+def forecasts(state: State) -> list[Advice]:
+    """The most urgent first."""
+    return [advice for _, advice in sorted((*_of_disks(state), *_of_shards(state)), key=lambda one: one[0])]
+
+
+def _of_disks(state: State) -> Iterator[tuple[float, Advice]]:
+    for node in state.nodes:
+        left_s = full_in_s(node)
+        if left_s is not None and left_s < _WEEK_S:
+            daily = size_text(-(node.free_trend or 0) * DAY_S)
+            what = f"make room, or add nodes: its disk is full in {time_text(left_s)}"
+            why = f"{size_text(node.free_bytes or 0)} are free, {daily} less each day"
+            yield left_s, Advice(Kind.FORECAST, f"node {node.name}", what, why)
+
+
+def _of_shards(state: State) -> Iterator[tuple[float, Advice]]:
+    limits = state.limits
+    for table in (table for table in state.tables if table.kind != "reference"):
+        for shard in table.shards:
+            growth, rise = shard.bytes_trend or 0.0, shard.load_trend or 0.0
+            left_s = _reached_in_s(limits.shard_bytes - shard.bytes, growth)
+            if left_s is not None and left_s < _WEEK_S:
+                what = f"expect it to be too large in {time_text(left_s)}"
+                why = f"{size_text(shard.bytes)}, {size_text(growth * DAY_S)} more each day"
+                why += f"; the limit is {size_text(limits.shard_bytes)}"
+                yield left_s, Advice(Kind.FORECAST, about(table, shard), what, why)
+            left_s = _reached_in_s(limits.shard_load - shard.load, rise)
+            if left_s is not None and left_s < DAY_S:
+                what = f"expect it to be too busy in {time_text(left_s)}"
+                why = f"{load_text(shard.load)}, {rise * HOUR_S:,.0f} more each hour"
+                why += f"; the limit is {limits.shard_load:,.0f}"
+                yield left_s, Advice(Kind.FORECAST, about(table, shard), what, why)
+
+
+def _reached_in_s(left: float, growth: float) -> float | None:
+    """When what is left is used up; None if never, or if that has happened."""
+    return left / growth if growth > 0 and left >= 0 else None

@@ -1,0 +1,92 @@
+"""Which groups should have rows: a new one gets its share, and one that is spare gives all away and ends.
+
+A group is spare if the cluster has formed it, no table is pinned to it, and either none of its nodes stays or another
+group is on just the same nodes.
+Promises: no group is given rows while one is spare, and none ends while a task is unfinished.
+Leaves to others: how rows are spread evenly (`REBALANCE`), shards that are too large or too busy (`shards.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from .advice import Advice, Kind, named, size_text
+from .state import Group, State, Table
+
+_DIVISIBLE = frozenset({"spread", "reference"})
+"""Strategies that have something for any number of groups."""
+_WORTH_A_CUT_BYTES = 1_000_000
+
+
+def spare_groups(state: State) -> dict[str, Group | None]:
+    """By their names, the group on the same nodes that takes their rows; None for those whose nodes leave."""
+    may_end = {
+        group.name
+        for group in state.groups
+        if group.is_formed and not any(table.is_pinned for table in state.tables_in(group))
+    }
+    staying = [group for group in state.groups if any(map(state.stays, group.nodes))]
+    spare: dict[str, Group | None] = {
+        group.name: None
+        for group in state.groups
+        if staying and group not in staying and group.name in may_end
+    }
+    first: dict[frozenset[str], Group] = {}
+    for group in sorted(staying, key=lambda group: (group.name in may_end, group.name)):
+        twin = first.setdefault(frozenset(group.nodes), group)
+        if twin is not group and group.name in may_end:
+            spare[group.name] = twin
+    return spare
+
+
+def for_spare_groups(state: State) -> Iterator[Advice]:
+    """Empty them table by table, and drop them."""
+    spare = spare_groups(state)
+    for group in (group for group in state.groups if group.name in spare):
+        twin, about = spare[group.name], f"group {group.name}"
+        why = "all its nodes leave" if twin is None else f"{twin.name} is on the same nodes"
+        takers = [other for other in state.groups if other.name not in spare] if twin is None else [twin]
+        can_move = all(one.primary is not None for one in (group, *takers))
+        for table in state.tables_in(group):
+            shard = table.shards[table.groups.index(group.name)]
+            statement = f"REBALANCE {table.name}"
+            if twin is not None:
+                statement = f"MOVE SHARD {shard.number} OF {table.name} TO GROUP {named(twin.name)}"
+            what = f"move its {size_text(shard.bytes)} of {table.name} to {', '.join(one.name for one in takers)}"
+            fits = all(state.has_room(one, shard.bytes // len(takers)) for one in takers)
+            reason = why if fits else f"{why}; the disks there have no room yet"
+            is_automatic = can_move and fits and not table.is_changing
+            yield Advice(Kind.SPARE, about, what, reason, statement, is_automatic, table.name)
+        if not state.tables_in(group):
+            is_calm = not any(table.is_changing for table in state.tables)  # Rows may be on their way there.
+            statement = f"DROP REPLICATION GROUP {named(group.name)}"
+            yield Advice(Kind.SPARE, about, "drop it", f"{why}, and it has no rows", statement, is_calm)
+
+
+def for_shares(state: State) -> Iterator[Advice]:
+    """Spread tables over groups that have nothing of them."""
+    if spare_groups(state):
+        return
+    groups = [group for group in state.groups if any(map(state.stays, group.nodes))]
+    for table in state.tables:
+        lacking = [group for group in groups if group.name not in table.groups]
+        if not lacking or not _can_spread(state, table):
+            continue
+        size = sum(shard.bytes for shard in table.shards)
+        names = ", ".join(group.name for group in lacking)
+        why = f"its {size_text(size)} are on {', '.join(table.groups) or 'all nodes'}"
+        fits = all(state.has_room(group, size // len(groups)) for group in lacking)
+        is_automatic = fits and all(group.is_whole for group in groups) and not table.is_changing
+        about, statement = f"table {table.name}", f"REBALANCE {table.name}"
+        yield Advice(Kind.SHARE, about, f"give {names} a share", why, statement, is_automatic, table.name)
+
+
+def _can_spread(state: State, table: Table) -> bool:
+    """Whether REBALANCE would take a table to one more group."""
+    if table.is_pinned:
+        return False
+    if not table.groups:
+        return state.limits.replicas is not None
+    if table.kind == "range" and any(shard.bytes >= _WORTH_A_CUT_BYTES for shard in table.shards):
+        return True
+    return table.kind in _DIVISIBLE or any(shard.parts > 1 for shard in table.shards)

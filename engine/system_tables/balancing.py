@@ -1,0 +1,134 @@
+"""`duckraft.advice`, `duckraft.shard_load` and `duckraft.node_load`: what was measured, and what follows from it.
+
+Leaves to others: measuring (`measuring/survey.py`), the rules (`balancing/rules.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ..types import Row
+from .table import Shown, SystemTable
+
+if TYPE_CHECKING:
+    from ..gateway.gateway import Gateway
+    from ..measuring.survey import Survey
+
+_DAY_S = 86_400
+
+
+def _survey(gateway: Gateway) -> Survey:
+    from ..measuring.survey import survey  # Late: it parses statements, and few programs ask.
+
+    return survey(gateway)
+
+
+def _advice(gateway: Gateway) -> Sequence[Row]:
+    from ..balancing.rules import advise
+
+    if gateway.cluster is not None and gateway.cluster.configuration()["balancing"] == "off":
+        return []
+    return [
+        (one.kind.value, one.about, one.what, one.why, one.statement or None, one.is_automatic)
+        for one in advise(_survey(gateway).state)
+    ]
+
+
+def _shard_load(gateway: Gateway) -> Sequence[Row]:
+    from ..balancing.keys import middle_key
+
+    found = _survey(gateway)
+    silent = {group.name for group in found.state.groups if group.primary is None}
+    return [
+        (
+            *name,
+            shard.number,
+            shard.group or None,
+            None if shard.group in silent else shard.bytes,
+            _daily(shard.bytes_trend),
+            round(shard.reads, 1),
+            round(shard.writes, 1),
+            middle_key(shard.keys) if table.kind == "range" else None,
+        )
+        for name, table in found.tables.items()
+        for shard in table.shards
+    ]
+
+
+def _node_load(gateway: Gateway) -> Sequence[Row]:
+    state = _survey(gateway).state
+    return [
+        (
+            node.name,
+            kept,
+            [group.name for group in state.groups if group.primary == node.name],
+            round(node.reads, 1),
+            round(node.writes, 1),
+            sum(map(state.bytes_in, ["", *kept])),
+            node.free_bytes,
+            _daily(node.free_trend),
+        )
+        for node in state.nodes
+        for kept in [[group.name for group in state.groups if node.name in group.nodes]]
+    ]
+
+
+def _daily(trend: float | None) -> int | None:
+    return None if trend is None else round(trend * _DAY_S)
+
+
+_RATES = (
+    Shown("reads_per_s", "DOUBLE", "statements, by a sample of the last minute"),
+    Shown("writes_per_s", "DOUBLE", "likewise"),
+)
+
+TABLES = (
+    SystemTable(
+        "advice",
+        "What should be split or moved, and why; what will be full or too busy. The most urgent comes first.",
+        (
+            Shown(
+                "kind",
+                "VARCHAR",
+                "`leaving node`, `zones`, `uneven nodes`, `spare group`, `share of a group`, `busy shard`, "
+                "`large shard` or `forecast`",
+            ),
+            Shown("about", "VARCHAR", "a node, a group, a table or a shard"),
+            Shown("what", "VARCHAR", "is to be done"),
+            Shown("why", "VARCHAR", "with the figures"),
+            Shown("statement", "VARCHAR", "that does it; `NULL` if none can"),
+            Shown("is_automatic", "BOOLEAN", "whether `balancing = 'on'` would run it as things are"),
+        ),
+        _advice,
+    ),
+    SystemTable(
+        "shard_load",
+        "How large and how busy each shard of each table is, with the clients of all nodes.",
+        (
+            Shown("table_schema", "VARCHAR", "the table"),
+            Shown("table_name", "VARCHAR", "the table"),
+            Shown("shard", "INTEGER", "its number in the table"),
+            Shown("group_name", "VARCHAR", "the group of nodes that it is; `NULL` if all nodes have it"),
+            Shown("bytes", "BIGINT", "as in `shards`"),
+            Shown("bytes_per_day", "BIGINT", "by how much it grows; `NULL` without a trend"),
+            *_RATES,
+            Shown("middle_key", "VARCHAR", "of `RANGE`: half of the keys that are asked for are below it"),
+        ),
+        _shard_load,
+    ),
+    SystemTable(
+        "node_load",
+        "What each node keeps and does; the load of a group counts for its primary.",
+        (
+            Shown("node", "VARCHAR", "its name"),
+            Shown("groups", "VARCHAR[]", "that it keeps"),
+            Shown("primary_of", "VARCHAR[]", "those of them whose primary it is"),
+            *_RATES,
+            Shown("bytes", "BIGINT", "of all shards that it keeps, as in `shards`"),
+            Shown("free_bytes", "BIGINT", "of its disk"),
+            Shown("free_bytes_per_day", "BIGINT", "how that changes; `NULL` without a trend"),
+        ),
+        _node_load,
+    ),
+)

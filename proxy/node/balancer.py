@@ -1,0 +1,177 @@
+"""The primary of a cluster measures regularly and, with `balancing = 'on'`, follows its own advice.
+
+Promises: one piece at a time, by the statement that SHOW ADVICE shows, each noted as an event. A move of replicas is
+noted in the coordination store while it lasts: the next primary finishes it, or takes it back if a new node is lost.
+Rows move by tasks, which outlive a primary by themselves; while one is at work, whoever asked for it, nothing
+else is begun. While nothing changes, it measures once in an interval; with `'advise'` once in ten, for the trends.
+Leaves to others: the advice and when it is due (`duckraft.engine.balancing`), measuring (`duckraft.engine.measuring`).
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from duckraft.engine.admin.clustered import cluster_of
+from duckraft.engine.balancing.advice import Move
+from duckraft.engine.balancing.patience import Patience
+from duckraft.engine.balancing.rules import advise
+from duckraft.engine.catalog.resharding import Stage
+from duckraft.engine.coordination.moves import begin_move, begun_move, end_move
+from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError
+from duckraft.engine.sql.durations import milliseconds
+
+from .repeating import Repeating
+
+if TYPE_CHECKING:
+    from duckraft.engine.balancing.state import State
+    from duckraft.engine.database import Database
+    from duckraft.engine.catalog.resharding import Task
+
+_LOOK_S = 1.0
+_CALM_S = 2.0
+"""Nodes often come, or are drained, several at a time: what to do depends on all of them."""
+_LIVELY_S, _LIVELY_EVERY_S = 60.0, 2.0
+"""After a change, groups start and primaries move: for so long it measures so often."""
+_FOR_TRENDS = 10
+"""Intervals."""
+
+log = logging.getLogger("duckraft.node")
+
+
+class Balancer:
+    """Of one node, until `close`. note: is told of what it does. clock: in seconds."""
+
+    def __init__(
+        self,
+        database: Database,
+        note: Callable[[str], None],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._database = database
+        self._cluster = cluster_of(database.gateway)
+        self._note = note
+        self._clock = clock
+        self._patience = Patience()
+        self._seen: object = None
+        """Nodes, groups and settings at the last look; None unless this node was the primary."""
+        self._changed_s = self._measured_s = self._acted_s = -math.inf
+        self._is_closed = False
+        self._looking = Repeating("balancer", self.look, _LOOK_S)
+
+    def close(self) -> None:
+        """End it, and the statement that it runs. Closing twice is fine."""
+        self._is_closed = True
+        self._looking.close()
+
+    def look(self) -> None:
+        """Do what is to be done now, and wait for it."""
+        settings, now_s = self._cluster.configuration(), self._clock()
+        if not self._cluster.is_primary or settings["balancing"] == "off":
+            self._seen, self._patience = None, Patience()
+            return
+        interval_s = milliseconds(settings["balancing_interval"], "balancing_interval") / 1000
+        try:
+            if settings["balancing"] == "on":
+                self._balance(now_s, interval_s)
+            else:
+                self._watch(now_s, interval_s)
+        except Error as error:  # Such as a store or a group without a leader: the next look may find one.
+            log.debug("the balancer waits: %s", error.message)
+
+    def _watch(self, now_s: float, interval_s: float) -> None:
+        if self._seen != "advise":
+            self._seen, self._measured_s = "advise", now_s
+        if now_s - self._measured_s >= _FOR_TRENDS * interval_s:
+            self._measure(now_s)
+
+    def _balance(self, now_s: float, interval_s: float) -> None:
+        groups = self._database.gateway.groups
+        nodes = [(node.name, node.state, node.is_present) for node in self._cluster.nodes()]
+        seen = nodes, None if groups is None else groups.names(), self._cluster.configuration()
+        if seen != self._seen:
+            self._seen, self._changed_s = seen, now_s
+        is_lively = now_s - max(self._changed_s, self._acted_s) < _LIVELY_S
+        every_s = min(interval_s, _LIVELY_EVERY_S) if is_lively else interval_s
+        if now_s - self._changed_s < _CALM_S or now_s - self._measured_s < every_s:
+            return
+        state = self._measure(now_s)
+        if (begun := begun_move(self._cluster.store)) is not None:
+            self._finish(begun)
+        elif any(map(_is_at_work, self._tasks())):
+            self._acted_s = now_s
+        elif (advice := self._patience.choose(advise(state), now_s, interval_s)) is not None:
+            self._note(f"{advice.about}: {advice.why}; runs {advice.statement}")
+            try:
+                if advice.move is None:
+                    self._run(advice.statement)
+                else:
+                    begin_move(self._cluster.store, advice.move)
+                    self._move(advice.move)
+                self._measured_s = -math.inf  # There may be more to do.
+            finally:
+                self._acted_s = self._clock()
+                self._patience.followed(advice, self._acted_s)
+
+    def _measure(self, now_s: float) -> State:
+        from duckraft.engine.measuring.survey import survey  # Late: a node starts sooner without the parser.
+
+        self._measured_s = now_s
+        return survey(self._database.gateway).state
+
+    def _tasks(self) -> list[Task]:
+        return self._database.gateway.catalog.resharding.unfinished
+
+    def _finish(self, move: Move) -> None:
+        """Raises errors.Error."""
+        members = {node.name for node in self._cluster.nodes()}
+        nodes = move.before if self._lacks_nodes(move) else move.after
+        nodes = tuple(node for node in nodes if node in members)
+        move = replace(move, after=nodes)
+        self._note(f"group {move.group}: a move of its replicas is unfinished; runs {move.statement}")
+        self._move(move)
+
+    def _move(self, move: Move) -> None:
+        """Raises errors.Error; the move stays noted then, unless it can never be made."""
+        with suppress(ProgrammingError):  # The group was dropped meanwhile.
+            self._run(move.statement, move)
+        end_move(self._cluster.store)
+
+    def _lacks_nodes(self, move: Move) -> bool:
+        """Whether one that is to get a replica is not there."""
+        present = {node.name for node in self._cluster.nodes() if node.is_present}
+        return not present.issuperset(set(move.after) - set(move.before))
+
+    def _run(self, statement: str, move: Move | None = None) -> None:
+        """Wait for a statement while this node is the primary, and it can go on. Raises errors.Error."""
+        began_s, before = self._clock(), {task.number for task in self._tasks()}
+        with self._database.session() as session:
+            session.is_counted = False
+
+            def guard() -> None:
+                is_paused = any(task.is_paused for task in self._tasks() if task.number not in before)
+                is_stuck = is_paused if move is None else self._lacks_nodes(move)
+                if self._is_closed or not self._cluster.is_primary or is_stuck:
+                    session.cancel()
+
+            guarding = Repeating("balancer's guard", guard, _LOOK_S / 4)
+            try:
+                session.execute(statement).close()
+            except Error as error:
+                is_left = isinstance(error, QueryCanceledError)
+                self._note(f"{statement} {'is not waited for' if is_left else 'has failed'}: {error.message}")
+                raise
+            finally:
+                guarding.close()
+            told = "".join(f"; {notice.message}" for notice in session.take_notices())
+        self._note(f"{statement} is done after {self._clock() - began_s:.1f} s{told}")
+
+
+def _is_at_work(task: Task) -> bool:
+    """Whether it moves rows, and does not wait for a person."""
+    return not task.is_paused and (task.stage is not Stage.REVERSIBLE or task.is_reversing)

@@ -1,0 +1,29 @@
+"""What is foretold from trends."""
+
+from __future__ import annotations
+
+from duckraft.engine.balancing.forecasts import DAY_S, HOUR_S, forecasts
+from duckraft.engine.balancing.state import Node, Shard
+from tests.engine.balancing.states import GB, state, table
+
+
+def test_disks_sizes_and_loads_are_foretold_the_most_urgent_first() -> None:
+    node = Node("n1", free_bytes=30 * GB, free_trend=-10 * GB / DAY_S)
+    shard = Shard(0, bytes=5 * GB, reads=40, bytes_trend=GB / DAY_S, load_trend=10 / HOUR_S)
+    found = forecasts(state([node], (), table(shard)))
+    assert [(one.what, one.why) for one in found] == [
+        ("expect it to be too busy in 6 hours", "40 statements/s, 10 more each hour; the limit is 100"),
+        ("make room, or add nodes: its disk is full in 3 days", "30 GB are free, 10 GB less each day"),
+        ("expect it to be too large in 5 days", "5 GB, 1 GB more each day; the limit is 10 GB"),
+    ]
+    assert not any(one.is_automatic for one in found)
+
+
+def test_what_is_far_off_falls_or_has_happened_is_not_foretold() -> None:
+    members = [Node("n1", free_bytes=GB, free_trend=5), Node("n2", free_bytes=GB), Node("n3", free_trend=-5)]
+    shards = (
+        Shard(0, bytes_trend=GB / DAY_S),
+        Shard(1, load_trend=-1),
+        Shard(2, bytes=11 * GB, bytes_trend=GB),
+    )
+    assert forecasts(state(members, (), table(*shards))) == []

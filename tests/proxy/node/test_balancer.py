@@ -1,0 +1,135 @@
+"""The primary follows its advice, in a cluster that is values."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from dataclasses import replace
+
+import pytest
+
+from duckraft.engine.balancing.advice import Move
+from duckraft.engine.coordination.groups import GroupRecords
+from duckraft.engine.coordination.moves import begin_move, begun_move
+from duckraft.engine.database import Database
+from duckraft.engine.errors import OperationalError
+from duckraft.proxy.node.balancer import Balancer
+from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
+
+OLD, NEW = ("n1", "n2"), ("n1", "n3")
+
+
+class Fixture:
+    """A group on n1 and n2. noted: the events."""
+
+    def __init__(self, database: Database) -> None:
+        self.database = database
+        self.cluster = database.gateway.cluster = FakeCluster()
+        self.groups = database.gateway.groups = FakeGroups(self.cluster)
+        self.records = GroupRecords(self.cluster.store)
+        self.records.create("g1", OLD)
+        self.cluster.configure("balancing", "on")
+        self.noted: list[str] = []
+        self.now_s = 0.0
+        self.balancer = Balancer(database, self.noted.append, lambda: self.now_s)
+        self.balancer._looking.close()  # The tests look themselves.
+
+    def live(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.now_s += 1
+            self.balancer.look()
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return self.records.read().groups[0].nodes
+
+    def lose(self, node: str) -> None:
+        self.cluster.members[node] = replace(self.cluster.members[node], is_present=False)
+
+
+@pytest.fixture
+def home() -> Iterator[Fixture]:
+    with Database.open(None) as database:
+        yield Fixture(database)
+
+
+def test_a_drained_node_gives_its_replica_away_once_the_nodes_are_calm(home: Fixture) -> None:
+    home.live(100)
+    home.cluster.drain("n2", 1)
+    home.live(2)
+    assert home.nodes == OLD
+    home.live(1)
+    assert (home.nodes, begun_move(home.cluster.store)) == (NEW, None)
+    statement = "ALTER REPLICATION GROUP g1 ON NODES (n1, n3)"
+    assert home.noted == [f"group g1: n2 is drained; runs {statement}", f"{statement} is done after 0.0 s"]
+
+
+@pytest.mark.parametrize(
+    ("balancing", "primary", "surveys"), [("off", "n1", 0), ("advise", "n1", 2), ("on", "n3", 0)]
+)
+def test_only_the_primary_acts_and_only_if_it_is_told_to(home: Fixture, balancing, primary, surveys) -> None:
+    home.cluster.configure("balancing", balancing)
+    home.cluster.fail_over(primary, 1)
+    home.cluster.drain("n2", 1)
+    home.live(700)
+    assert (home.nodes, len(home.groups.asked)) == (OLD, surveys)
+
+
+def test_a_calm_cluster_is_measured_once_in_an_interval(home: Fixture) -> None:
+    home.live(100)
+    home.groups.asked.clear()
+    home.live(300)
+    assert len(home.groups.asked) == 10
+
+
+@pytest.mark.parametrize(("is_lost", "nodes"), [(False, NEW), (True, OLD)])
+def test_the_move_of_an_earlier_primary_is_finished_or_taken_back(home: Fixture, is_lost, nodes) -> None:
+    begin_move(home.cluster.store, Move("g1", OLD, NEW))
+    home.records.place("g1", ("n1", "n2", "n3"))
+    if is_lost:
+        home.lose("n3")
+    home.live(3)
+    assert (home.nodes, begun_move(home.cluster.store)) == (nodes, None)
+
+
+def test_the_move_of_a_group_that_is_no_more_is_forgotten(home: Fixture) -> None:
+    begin_move(home.cluster.store, Move("gone", OLD, NEW))
+    home.live(3)
+    assert begun_move(home.cluster.store) is None
+
+
+@pytest.mark.parametrize("trouble", ["deposed", "lost"])
+def test_a_move_is_given_up_when_it_cannot_go_on_and_stays_noted(home: Fixture, trouble, monkeypatch) -> None:
+    home.groups.absent.add("n3")  # It never gets its copy.
+    place = GroupRecords.place
+
+    def placed(*arguments) -> None:
+        place(*arguments)
+        home.cluster.fail_over("n3", 1) if trouble == "deposed" else home.lose("n3")
+
+    monkeypatch.setattr(GroupRecords, "place", placed)
+    home.cluster.drain("n2", 1)
+    home.live(3)
+    assert "is not waited for" in home.noted[-1]
+    assert begun_move(home.cluster.store) == Move("g1", OLD, NEW)
+
+
+def test_remove_node_drains_it_and_waits_until_it_keeps_nothing(home: Fixture) -> None:
+    removing = threading.Thread(target=home.database.failover.remove, args=("n2",))
+    home.groups.released.clear()
+    removing.start()
+    while removing.is_alive():
+        home.live(1)
+        removing.join(0.05)
+    assert (home.nodes, list(home.cluster.members)) == (NEW, ["n1", "n3"])
+    assert home.groups.released == [("g1", ("n2",))]
+
+
+def test_remove_node_drains_none_whose_place_nobody_can_take(home: Fixture) -> None:
+    home.lose("n3")
+    with pytest.raises(OperationalError) as caught:
+        home.database.failover.remove("n2")
+    assert (caught.value.sqlstate, home.cluster.members["n2"].state) == ("55006", "active")
+    home.cluster.drain("n2", 1)
+    home.database.failover.remove("n2")
+    assert list(home.cluster.members) == ["n1", "n3"]
