@@ -67,6 +67,10 @@ class ShardStatistics:
         """About how many bytes these rows take when they are moved, uncompressed."""
         return round(self.rows(table, shard) * self._width(table))
 
+    def bytes_of(self, table: Table, rows: int) -> int:
+        """As `bytes`, of so many rows: for who has counted them."""
+        return round(rows * self._width(table)) if rows else 0
+
     def recent_bytes(self, table: Table, shard: int) -> int:
         """As `bytes`, or as that was a second ago: for what is asked more often than it needs to be right."""
         if time.monotonic() - self._read_s > _RECENT_S:

@@ -80,6 +80,16 @@ def estimated_rows(connection: duck.Connection) -> dict[tuple[int, str, str], in
     return {(number, schema, name): rows for number, schema, name, rows in numbered if number is not None}
 
 
+def row_counts(connection: duck.Connection, table: Table) -> list[int]:
+    """The rows of each shard of a table, in one query; DuckDB answers it from its metadata."""
+    parts = [
+        f"SELECT {number}, count(*) FROM {shard_table(table, number)}"
+        for number in range(table.strategy.shard_count)
+    ]
+    found = dict(duck.rows(connection, " UNION ALL ".join(parts)))
+    return [found[number] for number in range(table.strategy.shard_count)]
+
+
 def comments_of(connection: duck.Connection, table: Table) -> dict[str, str]:
     """The comments on its columns and, under the empty name, on itself."""
     found = duck.rows(
@@ -204,6 +214,16 @@ def children_of(connection: duck.Connection, table: Table) -> list[str]:
         _place(table),
     )
     return [name for (name,) in found]
+
+
+def linked_tables(connection: duck.Connection) -> set[tuple[str, str]]:
+    """(schema, name), folded, of the tables at either end of a foreign key that DuckDB keeps."""
+    found = duck.rows(
+        connection,
+        "SELECT DISTINCT schema_name, table_name, referenced_table"
+        " FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'",
+    )
+    return {(schema.lower(), name.lower()) for schema, *names in found for name in names}
 
 
 def defaults_and_generated(

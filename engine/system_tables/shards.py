@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 from ..catalog.colocation import colocated
 from ..catalog.model import Table
 from ..errors import Error
+from ..shards.definitions import row_counts
 from ..shards.names import shard_table
 from ..storage import duck
 from ..types import Row, quote_identifier, quote_string
@@ -164,7 +165,7 @@ def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[T
     catalog = gateway.catalog
     rows: list[Row] = []
     for table in tables:
-        counts = _row_counts(connection, table)
+        counts = row_counts(connection, table)
         for number in range(table.strategy.shard_count):
             home = catalog.shard(table.placements[number])
             size = None
@@ -183,7 +184,7 @@ def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[T
                     home.file,
                     counts[number],
                     size,
-                    gateway.statistics.bytes(table, number),
+                    gateway.statistics.bytes_of(table, counts[number]),
                 )
             )
     return rows
@@ -192,16 +193,6 @@ def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[T
 def _name(row: Row) -> tuple[str, str]:
     """The table that a row is about."""
     return (row[0].lower(), row[1].lower())
-
-
-def _row_counts(connection: duck.Connection, table: Table) -> list[int]:
-    """The rows of each shard of a table, in one query; DuckDB answers it from its metadata."""
-    parts = [
-        f"SELECT {number}, count(*) FROM {shard_table(table, number)}"
-        for number in range(table.strategy.shard_count)
-    ]
-    found = dict(duck.rows(connection, " UNION ALL ".join(parts)))
-    return [found[number] for number in range(table.strategy.shard_count)]
 
 
 def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row]) -> list[Row]:
