@@ -89,4 +89,6 @@ def _can_spread(state: State, table: Table) -> bool:
         return state.limits.replicas is not None
     if table.kind == "range" and any(shard.bytes >= _WORTH_A_CUT_BYTES for shard in table.shards):
         return True
-    return table.kind in _DIVISIBLE or any(shard.parts > 1 for shard in table.shards)
+    # Parts of a hash are dealt out by their number, others by their rows.
+    has_parts = any(shard.parts > 1 and (shard.bytes or "hash" in table.kind) for shard in table.shards)
+    return has_parts or table.kind in _DIVISIBLE

@@ -116,8 +116,8 @@ class Shard:
 class Table:
     """A table; for the rules, with those that are co-located, since they move together.
 
-    name: as SQL. kind: of its strategy. is_pinned: whether somebody has said where it is. is_changing: whether a task
-    about it is unfinished. beside: the names of the co-located ones that are counted in.
+    name: as SQL. kind: of its strategy. is_pinned: whether somebody has said where it is, or it cannot leave.
+    is_changing: whether a task about it is unfinished. beside: the names of the co-located ones that are counted in.
     """
 
     name: str

@@ -20,6 +20,7 @@ from ..catalog.colocation import colocated
 from ..coordination.cluster_settings import replicas_of, size_bytes, with_defaults
 from ..errors import Error
 from ..gateway.asking_groups import ask_groups
+from ..shards.definitions import linked_tables, row_counts
 from ..types import quote_identifier
 from .loads import loaded_shards
 from .meter import Meter, Reading, decode
@@ -68,7 +69,8 @@ def survey(gateway: Gateway) -> Survey:
     for reading in readings.values():
         for use in reading.uses:
             uses[use.schema, use.table].append(use)
-    families = [_measured(gateway, family, uses, sizes) for family in _families(gateway.catalog)]
+    bound = _bound_to_all_nodes(gateway) if told else ()
+    families = [_measured(gateway, family, uses, sizes, bound) for family in _families(gateway.catalog)]
     alone = {
         (one.table.schema, one.table.name): table
         for family, tables, _ in families
@@ -98,6 +100,15 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
     return {cluster.node: own, **{node: reading for node, reading in told.items() if reading is not None}}
 
 
+def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
+    """The tables with foreign keys, or that some refer to: groups cannot keep these."""
+    kept = (
+        (table.key, key.parent_key) for table in gateway.catalog.ready_tables() for key in table.foreign_keys
+    )
+    with gateway.asking(about_rows=False) as connection:
+        return linked_tables(connection).union(*kept)
+
+
 def _families(catalog: model.Catalog) -> list[list[_Placed]]:
     """All tables; those that are co-located together."""
     placed = [*map(_Placed, catalog.ready_tables())]
@@ -118,21 +129,22 @@ def _measured(
     family: list[_Placed],
     uses: Mapping[Name, Sequence[Use]],
     sizes: Mapping[tuple[str, Name], int],
+    bound: Collection[Name],
 ) -> tuple[list[_Placed], list[Table], Table]:
     """Tables that are co-located: each by itself, and all as one."""
     tables: list[Table] = []
     for one in family:
         groups = list(dict.fromkeys(one.groups))
+        held = [sizes.get((group, one.table.key), 0) for group in groups] or _sizes_here(gateway, one.table)
         shards = [
-            replace(
-                shard, group=groups[shard.number], bytes=sizes.get((groups[shard.number], one.table.key), 0)
-            )
-            if groups
-            else replace(shard, bytes=_bytes(gateway, one.table, shard.number))
-            for shard in _loaded(one, uses.get(one.table.key, ()))
+            replace(shard, group=groups[shard.number] if groups else HOME, bytes=size)
+            for shard, size in zip(_loaded(one, uses.get(one.table.key, ())), held, strict=True)
         ]
-        is_changing = False
-        tables.append(Table(_written(one.table), one.table.strategy.kind, tuple(shards), False, is_changing))
+        is_changing = any(one.table.key in task.names for task in gateway.catalog.resharding.unfinished)
+        is_pinned = one.table.is_pinned or one.table.key in bound
+        tables.append(
+            Table(_written(one.table), one.table.strategy.kind, tuple(shards), is_pinned, is_changing)
+        )
     if len(tables) == 1:
         return family, tables, tables[0]
     loaded = _loaded(family[0], [use for one in family for use in uses.get(one.table.key, ())])
@@ -150,15 +162,18 @@ def _measured(
     return family, tables, together
 
 
-def _bytes(gateway: Gateway, table: model.Table, number: int) -> int:
-    """Of a shard of this database; none if the table has been dropped or changed meanwhile."""
+def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
+    """Of the shards of a table of this database; nothing if it has been dropped or changed meanwhile.
+
+    The rows are counted: DuckDB's estimates still have those that a split has taken away.
+    """
     try:
-        # The first has the figures of all read anew, if anything has changed.
-        return (gateway.statistics.recent_bytes if number else gateway.statistics.bytes)(table, number)
+        with gateway.asking() as connection:
+            return [gateway.statistics.bytes_of(table, rows) for rows in row_counts(connection, table)]
     except Error:
         if gateway.catalog.tables.get(table.key) is table:
             raise
-        return 0
+        return [0] * table.strategy.shard_count
 
 
 def _loaded(one: _Placed, uses: Sequence[Use]) -> list[Shard]:

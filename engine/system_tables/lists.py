@@ -1,7 +1,8 @@
 """All system tables but those of `shards.py`: what goes on, who is there, what the server, the database and the
 cluster are.
 
-Promises: SHOW, its completion and the reference page are made from `LISTS`. None of them reads rows of a shard.
+Promises: SHOW, its completion and the reference page are made from `LISTS`. None of them asks a shard, but that
+those of `balancing.py` count rows.
 Leaves to others: filling them (`filling.py`).
 """
 

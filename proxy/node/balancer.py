@@ -30,8 +30,8 @@ from .repeating import Repeating
 
 if TYPE_CHECKING:
     from duckraft.engine.balancing.state import State
-    from duckraft.engine.database import Database
     from duckraft.engine.catalog.resharding import Task
+    from duckraft.engine.database import Database
 
 _LOOK_S = 1.0
 _CALM_S = 2.0

@@ -15,6 +15,7 @@ from . import (
     flood,
     group_failover,
     groups,
+    hot,
     larger,
     load,
     nodes,
@@ -380,6 +381,17 @@ def spread_command(context: click.Context, rows: int, nodes: int, runs: int) -> 
 def groups_command(context: click.Context, rows: int, count: int, replicas: int) -> None:
     """Insert single rows into one group of nodes, and into several."""
     context.exit(0 if groups.run(rows, count, replicas) else 1)
+
+
+@main.command("hot")
+@click.option("--rows", default=300_000, show_default=True, type=click.IntRange(min=10_000))
+@click.option("--groups", "count", default=3, show_default=True, type=click.IntRange(min=2))
+@click.option("--replicas", default=2, show_default=True, type=click.IntRange(min=1), help="Nodes of each.")
+@click.option("--seconds", default=30.0, show_default=True, help="How long it measures before, and after.")
+@click.pass_context
+def hot_command(context: click.Context, rows: int, count: int, replicas: int, seconds: float) -> None:
+    """Have a cluster find a hot range of keys, split it and move it."""
+    context.exit(0 if hot.run(rows, count, replicas, seconds) else 1)
 
 
 @main.command("larger")

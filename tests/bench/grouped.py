@@ -54,7 +54,7 @@ def _wait_until_none(cluster: Cluster, asked: str, table: str, condition: str) -
 def worked_s(cluster: Cluster) -> dict[str, float]:
     """The processor time that each node has had so far, in seconds."""
     return {
-        name: sum(map(_process_s, processes(cluster, name)))
+        name: sum(map(process_s, processes(cluster, name)))
         for name, each in cluster.nodes.items()
         if each.process_id is not None
     }
@@ -76,6 +76,6 @@ def processes(cluster: Cluster, name: str) -> list[int]:
     return [] if process is None else [process, *cluster[name].group_processes()]
 
 
-def _process_s(process: int) -> float:
+def process_s(process: int) -> float:
     """By Linux's clock of that process, as clock_getcpuclockid(3) numbers it: /proc counts in hundredths only."""
     return time.clock_gettime((~process << 3) | 2)

@@ -29,7 +29,7 @@ def test_a_table_of_all_nodes_goes_to_groups_where_the_cluster_has_a_number_of_r
 def test_a_single_range_has_nothing_to_share_while_it_is_small() -> None:
     assert list(for_shares(two_groups(table(Shard(0, "g1"))))) == []
     assert due(for_shares(two_groups(table(Shard(0, "g1", 10**6))))) == ["REBALANCE t"]
-    assert due(for_shares(two_groups(table(Shard(0, "g1", parts=2))))) == ["REBALANCE t"]
+    assert due(for_shares(two_groups(table(Shard(0, "g1", 100, parts=2))))) == ["REBALANCE t"]
 
 
 def test_shares_wait_for_tasks_and_for_groups_that_are_not_whole() -> None:

@@ -79,6 +79,16 @@ def test_tables_of_all_nodes_are_read_where_the_client_is_and_written_at_the_pri
     ]
 
 
+def test_tables_that_were_placed_or_have_foreign_keys_count_as_pinned(home: Database) -> None:
+    home.queries.run("CREATE TABLE free (k VARCHAR) SHARD BY HASH (k)")
+    home.queries.run("CREATE TABLE placed (k INT) SHARD BY HASH (k) ON GROUPS (east)")
+    home.queries.run("CREATE TABLE parent (k INT PRIMARY KEY) SHARD BY HASH (k)")
+    home.queries.run("CREATE TABLE child (k INT REFERENCES parent (k)) SHARD BY HASH (k)")
+    home.queries.run("CREATE TABLE code (k INT PRIMARY KEY) REFERENCE")
+    home.queries.run("CREATE TABLE coded (code INT REFERENCES code (k)) REFERENCE")
+    assert [table.name for table in survey(home.gateway).tables.values() if not table.is_pinned] == ["free"]
+
+
 def test_keys_of_a_table_as_it_was_are_passed_over(home: Database) -> None:
     home.queries.run(f"CREATE TABLE t (k BIGINT) {RANGES}")
     stale = [use(1)._replace(key=["text"]), use(1)._replace(key=[1, 2]), use(None)._replace(parts=[2, 7])]

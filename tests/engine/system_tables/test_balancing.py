@@ -59,6 +59,27 @@ def test_an_embedded_database_is_advised_by_the_default_limits(session: Session,
     ]
 
 
+@pytest.mark.parametrize("layout", ["", "SHARD BY HASH (k) SHARDS 1"])
+def test_the_statement_of_the_advice_helps(session: Session, layout: str, monkeypatch) -> None:
+    session.execute(f'CREATE TABLE "check" {layout or "SHARD BY EVENLY SHARDS 1"} AS FROM t')
+    lower = with_defaults({"shard_size_limit": "1MB"})
+    monkeypatch.setattr("duckraft.engine.measuring.survey.with_defaults", lambda _: lower)
+    statements = rows(session, "SELECT statement FROM duckraft.advice")
+    assert len(statements) == 2
+    for (statement,) in statements:
+        session.execute(statement)
+    assert rows(session, "SHOW ADVICE") == []
+
+
+def test_a_table_with_an_unfinished_task_is_left_alone(session: Session, monkeypatch) -> None:
+    lower = with_defaults({"shard_size_limit": "1MB"})
+    monkeypatch.setattr("duckraft.engine.measuring.survey.with_defaults", lambda _: lower)
+    ((task, *_),) = rows(session, "ALTER TABLE t SHARD BY HASH (k) SHARDS 1")
+    assert rows(session, "SELECT is_automatic FROM duckraft.advice") == [(False,)]
+    session.execute(f"CONFIRM TASK {task}")
+    assert rows(session, "SELECT is_automatic FROM duckraft.advice") == [(True,)]
+
+
 def test_the_settings_of_the_cluster_say_what_is_advised(session: Session) -> None:
     read_hot_keys(session)
     session.database.gateway.cluster = FakeCluster()

@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from duckraft.engine.balancing.advice import Move
+from duckraft.engine.catalog.resharding import Layout, Stage, Task
 from duckraft.engine.coordination.groups import GroupRecords
 from duckraft.engine.coordination.moves import begin_move, begun_move
 from duckraft.engine.database import Database
@@ -112,6 +113,16 @@ def test_a_move_is_given_up_when_it_cannot_go_on_and_stays_noted(home: Fixture, 
     home.live(3)
     assert "is not waited for" in home.noted[-1]
     assert begun_move(home.cluster.store) == Move("g1", OLD, NEW)
+
+
+@pytest.mark.parametrize(("is_paused", "nodes"), [(False, OLD), (True, NEW)])
+def test_nothing_is_begun_while_a_task_is_at_work(home: Fixture, is_paused, nodes) -> None:
+    catalog = home.database.catalog
+    task = Task(1, (("main", "t"),), "", Layout(), 0, 0, Stage.COPYING, is_paused=is_paused)
+    home.database.gateway.catalogs.publish(catalog.with_resharding(catalog.resharding.with_task(task)))
+    home.cluster.drain("n2", 1)
+    home.live(10)
+    assert home.nodes == nodes
 
 
 def test_remove_node_drains_it_and_waits_until_it_keeps_nothing(home: Fixture) -> None:

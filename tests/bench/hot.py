@@ -1,0 +1,143 @@
+"""A cluster finds a hot range of keys by itself, splits it, and moves the parts to other groups.
+
+A table of ranges lies evenly over the groups, and clients at all nodes use a tenth of the keys of the first. The
+limit of a shard is a little more than an even share of their load. The statements of each node are what the cluster has
+measured; the processor time of its groups' processes is told by Linux.
+"""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from tests.cluster import key_range
+from tests.cluster.key_range import KeyRange
+from tests.cluster.processes import PATIENCE_S, Cluster
+
+from .grouped import process_s
+
+WAIT_S_GOAL = 0.5
+_CLIENTS, _PAUSE_S = 6, 0.02
+_BEYOND_EVEN = 1.4
+_WARM = 200
+"""Statements, before anything is measured."""
+_WHOLE = (
+    "SELECT count(*) FROM duckraft.groups WHERE primary_node IS NOT NULL AND len(present_nodes) = len(nodes)"
+)
+_LOAD = "SELECT node, array_to_string(primary_of, ', '), reads_per_s + writes_per_s FROM duckraft.node_load"
+_TO_DO = "SELECT count(statement) > 0 FROM duckraft.advice"
+_EVENTS = "SELECT message FROM duckraft.all_events WHERE event = 'balancing' ORDER BY happened_at"
+
+
+@dataclass(frozen=True, slots=True)
+class Load:
+    """Of a node. leads: the groups whose primary it is. busy: the share of a core that its groups take."""
+
+    leads: str
+    statements_per_s: float
+    busy: float
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """before, after: by node. events: of the balancer. took_s: from turning it on until no shard was too busy."""
+
+    before: Mapping[str, Load]
+    after: Mapping[str, Load]
+    events: list[str]
+    shards: list[str]
+    took_s: float
+    longest_write_s: float
+    wrong: list[str]
+
+
+def run(rows: int, count: int, replicas: int, seconds: float) -> bool:
+    """Print the load of each node before and after. Returns whether nothing was wrong; else the files stay."""
+    folder = Path(tempfile.mkdtemp(prefix="duckraft-hot-"))
+    with Cluster(folder, count * replicas, failure_timeout="3s") as cluster:
+        outcome = measure(cluster, rows, replicas, seconds)
+    click.echo("\n".join([*outcome.events, "", *outcome.shards, ""]))
+    click.echo(f"{'':16}{'statements/s':>16}{'% of a core':>18}")
+    click.echo(f"node  primary of{'before':>8}{'after':>8}{'before':>10}{'after':>8}")
+    for name, before in outcome.before.items():
+        after = outcome.after[name]
+        click.echo(
+            f"{name:6}{after.leads:10}{before.statements_per_s:8.0f}{after.statements_per_s:8.0f}"
+            f"{100 * before.busy:10.0f}{100 * after.busy:8.0f}"
+        )
+    click.echo(
+        f"\nno shard is too busy after {outcome.took_s:.0f} s; longest wait of a write"
+        f" {outcome.longest_write_s:.2f} s (goal {WAIT_S_GOAL:g})"
+    )
+    click.echo("\n".join(outcome.wrong[:20]) or "no error, and every row is as it was acknowledged")
+    if outcome.wrong:
+        click.echo(f"data and logs are in {folder}")
+    else:
+        shutil.rmtree(folder)
+    return not outcome.wrong
+
+
+def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outcome:
+    """In a new cluster, whose nodes form groups of so many. Raises TimeoutError if the load stays where it is."""
+    first, count = cluster["n1"], len(cluster.nodes) // replicas
+    first.ask(f"SET CLUSTER replicas = {replicas}")
+    first.ask("SET CLUSTER balancing_interval = '2s'")
+    wait_for(cluster, _WHOLE, [(count,)])
+    width = 2 * (rows // count)
+    bounds = ", ".join(f"({width * number})" for number in range(1, count))
+    first.ask(f"CREATE TABLE {key_range.COLUMNS} SHARD BY RANGE (k) (VALUES LESS THAN {bounds}, MAXVALUE)")
+    key_range.fill(first, rows)
+    urls = [node.place.url_for(PATIENCE_S) for node in cluster.nodes.values()]
+    hot = range(width // 4 * 2, width // 4 * 2 + width // 10)
+    with KeyRange((urls * _CLIENTS)[:_CLIENTS], hot, _PAUSE_S) as clients:
+        while clients.statements < _WARM and not clients.wrong:
+            time.sleep(0.1)
+        warm = clients.statements
+        before = _loads(cluster, seconds)
+        limit = round(_BEYOND_EVEN * (clients.statements - warm) / seconds / count)
+        clients.longest_write_s, began_s = 0.0, time.monotonic()  # The first ones have opened sessions.
+        first.ask(f"SET CLUSTER shard_load_limit = {max(1, limit)}")
+        wait_for(cluster, _TO_DO, [(True,)])
+        first.ask("SET CLUSTER balancing = 'on'")
+        wait_for(cluster, _TO_DO, [(False,)])
+        wait_for(cluster, "SELECT state FROM duckraft.tasks WHERE state <> 'done'", [])
+        took_s = time.monotonic() - began_s
+        after = _loads(cluster, seconds)
+    return Outcome(
+        before,
+        after,
+        [message for (message,) in first.ask(_EVENTS)],
+        [f"{node}: {holds}" for node, holds in first.ask("SELECT node, holds FROM duckraft.shards")],
+        took_s,
+        clients.longest_write_s,
+        [*clients.audit(first, rows), *cluster.bugs()],
+    )
+
+
+def wait_for(cluster: Cluster, sql: str, wanted: list[tuple[object, ...]]) -> None:
+    """Until a query at the first node gives these rows. Raises TimeoutError."""
+    ends_s = time.monotonic() + 3 * PATIENCE_S
+    while (found := cluster["n1"].ask(sql)) != wanted:
+        if time.monotonic() > ends_s:
+            told = [*cluster["n1"].ask(_EVENTS), *cluster["n1"].ask("SHOW ADVICE")]
+            raise TimeoutError("\n".join([f"{sql} gives {found}", *map(str, told)]))
+        time.sleep(1)
+
+
+def _loads(cluster: Cluster, seconds: float) -> dict[str, Load]:
+    def used_s() -> dict[str, float]:
+        return {name: sum(map(process_s, node.group_processes())) for name, node in cluster.nodes.items()}
+
+    before = used_s()
+    time.sleep(seconds)
+    after = used_s()
+    return {
+        node: Load(leads, rate, (after[node] - before[node]) / seconds)
+        for node, leads, rate in cluster["n1"].ask(_LOAD)
+    }

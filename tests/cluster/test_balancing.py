@@ -1,0 +1,40 @@
+"""Clusters of real nodes that balance themselves while clients use them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.bench import hot
+
+from . import key_range
+from .key_range import KeyRange
+from .processes import PATIENCE_S, Cluster
+
+ROWS = 10_000
+_PLACES = "SELECT node, rows > 0 FROM duckraft.shards ORDER BY node"
+
+
+def test_a_hot_range_is_split_and_moved(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 2, failure_timeout="3s") as cluster:
+        outcome = hot.measure(cluster, ROWS, replicas=1, seconds=4)
+    assert outcome.wrong == []
+    assert "runs SPLIT SHARD 0 OF ledger AT" in outcome.events[0]
+    loads = [one.statements_per_s for one in outcome.after.values()]
+    assert max(loads) < 0.75 * sum(loads)
+
+
+def test_nodes_that_join_get_a_share_and_give_it_back_before_they_leave(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 4, failure_timeout="3s") as cluster:
+        first = cluster["n1"]
+        first.ask(f"CREATE TABLE {key_range.COLUMNS} SHARD BY HASH (k)")
+        key_range.fill(first, ROWS)
+        urls = [cluster[name].place.url_for(PATIENCE_S) for name in ("n1", "n2")]
+        with KeyRange(urls, range(2 * ROWS), 0.02) as clients:
+            first.ask("SET CLUSTER balancing = 'on'")
+            first.ask("SET CLUSTER replicas = 2")
+            hot.wait_for(cluster, _PLACES, [("g1 (n1, n2)", True), ("g2 (n3, n4)", True)])
+            first.ask("REMOVE NODE n3")
+            assert sorted(first.ask("SELECT len(present_nodes) FROM duckraft.groups")) == [(2,), (2,)]
+            first.ask("REMOVE NODE n4")
+            hot.wait_for(cluster, "SELECT group_name, nodes FROM duckraft.groups", [("g1", ["n1", "n2"])])
+        assert [*clients.audit(first, ROWS), *cluster.bugs()] == []
