@@ -125,7 +125,8 @@ class Replication:
         """Have other nodes keep a group. Those that are new have a copy of it before any leaves.
 
         Raises ProgrammingError: 42704 for no such group or node, 22023 for none or one that is named twice;
-        OperationalError: 55000 for a new node that is not there, 57P03 if one has no copy in time: then all stay.
+        OperationalError: 55000 for a new node that is not there, or if most of those that stay are not; 57P03 if one
+        has no copy in time: then all stay.
         """
         groups, cluster = self._groups(), cluster_of(self._gateway)
         records = GroupRecords(cluster.store)
@@ -133,9 +134,19 @@ class Replication:
         if group is None:
             raise no_such_group(name)
         _check_nodes(nodes, {one.name: one.is_present or one.name in group.nodes for one in cluster.nodes()})
+        leaving = [node for node in group.nodes if node not in nodes]
+        there = {one.name for one in cluster.nodes() if one.is_present}
+        if leaving and 2 * len(there.intersection(nodes)) <= len(nodes):
+            raise OperationalError(
+                f'the group "{group.name}" would have no primary: too few of {", ".join(nodes)} are there',
+                sqlstate="55000",
+                hint="Start them first, or name others.",
+            )
         records.place(name, list(dict.fromkeys([*group.nodes, *nodes])))
-        _complete(groups, name, [node for node in nodes if node not in group.nodes], timeout_s)
-        groups.release(name, [node for node in group.nodes if node not in nodes])
+        # One that is noted already may have no copy yet, if an earlier attempt was interrupted.
+        awaited = [node for node in nodes if node not in group.nodes or (leaving and node in there)]
+        _complete(groups, name, awaited, timeout_s)
+        groups.release(name, leaving)
         records.place(name, nodes)
         return _complete(groups, name, (), timeout_s)
 

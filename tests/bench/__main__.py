@@ -387,7 +387,7 @@ def groups_command(context: click.Context, rows: int, count: int, replicas: int)
 @click.option("--rows", default=300_000, show_default=True, type=click.IntRange(min=10_000))
 @click.option("--groups", "count", default=3, show_default=True, type=click.IntRange(min=2))
 @click.option("--replicas", default=2, show_default=True, type=click.IntRange(min=1), help="Nodes of each.")
-@click.option("--seconds", default=30.0, show_default=True, help="How long it measures before, and after.")
+@click.option("--seconds", default=60.0, show_default=True, help="How long it measures before, and after.")
 @click.pass_context
 def hot_command(context: click.Context, rows: int, count: int, replicas: int, seconds: float) -> None:
     """Have a cluster find a hot range of keys, split it and move it."""

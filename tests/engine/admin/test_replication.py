@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.checksums import Moment
@@ -73,3 +74,19 @@ def test_nodes_join_and_leave_a_group(database: Database, cluster: FakeCluster) 
     replication.join_group("east", "n3")
     del cluster.members["n3"]
     assert replication.join_group("east", "n1").nodes == ("n2", "n1")  # In place of the one that was removed.
+
+
+def test_no_node_leaves_a_group_before_those_that_stay_can_keep_it() -> None:
+    with Database.open(None) as database:
+        cluster = database.gateway.cluster = FakeCluster()
+        groups = database.gateway.groups = FakeGroups(cluster)
+        place = partial(database.replication.place_group, "east", timeout_s=0)
+        database.replication.create_group("east", ["n1", "n2"])
+        groups.absent.add("n3")
+        for _attempt in range(2):  # The second finds it noted, and still without a copy.
+            assert sqlstate_of(lambda: place(["n1", "n3"])) == "57P03"
+        groups.absent.clear()
+        cluster.members["n1"] = replace(cluster.members["n1"], is_present=False)
+        assert sqlstate_of(lambda: place(["n1", "n3"])) == "55000"
+        assert groups.released == []
+        assert place(["n2", "n3"]).nodes == ("n2", "n3")
