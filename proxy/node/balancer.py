@@ -22,6 +22,7 @@ from duckraft.engine.balancing.advice import Move
 from duckraft.engine.balancing.patience import Patience
 from duckraft.engine.balancing.rules import advise
 from duckraft.engine.catalog.resharding import Stage
+from duckraft.engine.coordination.groups import GroupRecords
 from duckraft.engine.coordination.moves import begin_move, begun_move, end_move
 from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError
 from duckraft.engine.sql.durations import milliseconds
@@ -129,6 +130,12 @@ class Balancer:
 
     def _finish(self, move: Move) -> None:
         """Raises errors.Error."""
+        group = GroupRecords(self._cluster.store).read().find(move.group)
+        if group is None or set(group.nodes) != {*move.before, *move.after}:
+            end_move(
+                self._cluster.store
+            )  # It had not begun, or has ended, or a person has decided otherwise.
+            return
         members = {node.name for node in self._cluster.nodes()}
         nodes = move.before if self._lacks_nodes(move) else move.after
         nodes = tuple(node for node in nodes if node in members)

@@ -93,10 +93,12 @@ def test_the_move_of_an_earlier_primary_is_finished_or_taken_back(home: Fixture,
     assert (home.nodes, begun_move(home.cluster.store)) == (nodes, None)
 
 
-def test_the_move_of_a_group_that_is_no_more_is_forgotten(home: Fixture) -> None:
-    begin_move(home.cluster.store, Move("gone", OLD, NEW))
+@pytest.mark.parametrize("group", ["gone", "g1"])
+def test_a_move_is_forgotten_if_a_person_has_dropped_or_placed_the_group_since(home: Fixture, group) -> None:
+    begin_move(home.cluster.store, Move(group, OLD, NEW))
+    home.records.place("g1", ("n2", "n3"))
     home.live(3)
-    assert begun_move(home.cluster.store) is None
+    assert (home.nodes, begun_move(home.cluster.store)) == (("n2", "n3"), None)
 
 
 @pytest.mark.parametrize("trouble", ["deposed", "lost"])
