@@ -42,7 +42,7 @@ from .steps import (
 
 FEW_KEYS = 64
 """So many are copied behind a fence without a thought."""
-KEYS_AT_ONCE = 1024
+KEYS_AT_ONCE = 8192
 WHOLE_HASH = 64
 _LOOKED_AT = 8
 """So many pieces' worth of rows are compared one by one at a time."""

@@ -52,6 +52,10 @@ class KeyType:
         """The canonical form of a value of this type. Raises DataError 42804 for a value of another one."""
         raise NotImplementedError
 
+    def value_of(self, canonical: Any) -> Value:
+        """A value that has this canonical form. Raises DataError if Python has none."""
+        return canonical
+
     def is_shared(self, canonical: Any) -> bool:  # noqa: ARG002
         """Whether different values have this canonical form, because Python cannot hold them apart."""
         return False
@@ -71,10 +75,6 @@ class KeyType:
     def literal(self, value: Value) -> str:
         """A value as an SQL expression that can be compared with `comparable_sql`."""
         return f"CAST({sql_literal(value)} AS {self.name})"
-
-    def literal_of(self, canonical: Any) -> str:
-        """A canonical form as `literal` gives its values. Raises DataError if no literal equals them all."""
-        return self.literal(canonical)
 
     def coerce(self, value: Value) -> Value:
         """The value of this type that equals a literal or parameter when DuckDB compares both; or CANNOT_TELL."""
@@ -107,11 +107,6 @@ class IntegerType(KeyType):
         if self.name == "UBIGINT":
             return stable_hash.hash_unsigned_sql(column)
         return stable_hash.hash_integer_sql(column if self.name == "BIGINT" else f"{column}::BIGINT")
-
-    def literal_of(self, canonical: int) -> str:
-        return str(
-            bool(canonical) if self.name == "BOOLEAN" else canonical
-        )  # It may be out of the type's range.
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, bool):
@@ -207,12 +202,13 @@ class FloatType(KeyType):
         (bits,) = struct.unpack("<Q", struct.pack("<d", value))
         return int(bits if bits < self._SIGN else self._SIGN - bits)
 
+    def value_of(self, canonical: int) -> Value:
+        return struct.unpack(
+            "<d", struct.pack("<Q", canonical if canonical >= 0 else self._SIGN - canonical)
+        )[0]
+
     def hash(self, canonical: int) -> int:
         return stable_hash.hash_integer(canonical if canonical >= 0 else self._SIGN - canonical)
-
-    def literal_of(self, canonical: int) -> str:
-        bits = canonical if canonical >= 0 else self._SIGN - canonical
-        return self.literal(struct.unpack("<d", struct.pack("<Q", bits))[0])
 
     def hash_sql(self, column: str) -> str:
         # Adding zero turns −0.0 into 0.0.
@@ -262,6 +258,9 @@ class TextType(KeyType):
         except UnicodeEncodeError:
             raise self.mismatch(value) from None
 
+    def value_of(self, canonical: bytes) -> Value:
+        return canonical.decode()
+
     def hash(self, canonical: bytes) -> int:
         return stable_hash.hash_bytes(canonical)
 
@@ -273,9 +272,6 @@ class TextType(KeyType):
 
     def literal(self, value: Value) -> str:
         return f"({sql_literal(value)})"
-
-    def literal_of(self, canonical: bytes) -> str:
-        return self.literal(canonical.decode())
 
     def coerce(self, value: Value) -> Value:
         if not isinstance(value, str) or (self.name == "BIT" and not re.fullmatch("[01]+", value)):
@@ -318,14 +314,14 @@ class UuidType(KeyType):
             return value.int
         raise self.mismatch(value)
 
+    def value_of(self, canonical: int) -> Value:
+        return UUID(int=canonical)
+
     def hash(self, canonical: int) -> int:
         return stable_hash.hash_integer(canonical)
 
     def hash_sql(self, column: str) -> str:
         return stable_hash.hash_wide_sql(f"{column}::UHUGEINT", "UHUGEINT")
-
-    def literal_of(self, canonical: int) -> str:
-        return self.literal(UUID(int=canonical))
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and self._TEXT.fullmatch(value):

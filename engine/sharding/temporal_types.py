@@ -11,7 +11,7 @@ Such values are placed together, and predicates about them prune less; no row is
 from __future__ import annotations
 
 import re
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta, timezone
 
 from ..errors import DataError
 from . import stable_hash
@@ -75,8 +75,8 @@ class DateType(_Calendar):
             return self.beyond(value)
         raise self.mismatch(value)
 
-    def literal_of(self, canonical: int) -> str:
-        return self.literal(_EPOCH.date() + timedelta(days=canonical))
+    def value_of(self, canonical: int) -> Value:
+        return _EPOCH.date() + timedelta(days=canonical)
 
     def hash_sql(self, column: str) -> str:
         below = f"system.main.least({column}, DATE '9998-12-31')"
@@ -115,6 +115,9 @@ class TimestampType(_Calendar):
             return self.beyond(value)
         raise self.mismatch(value)
 
+    def value_of(self, canonical: int) -> Value:
+        return (_EPOCH_UTC if self.zoned else _EPOCH) + canonical * MICROSECOND
+
     def is_shared(self, canonical: int) -> bool:
         return self.name == "TIMESTAMP_NS" or super().is_shared(canonical)
 
@@ -134,9 +137,6 @@ class TimestampType(_Calendar):
         if _Calendar.is_shared(self, self.canonical(value)):
             return super().literal(value)
         return f"CAST({sql_literal(value)} AS {self.comparable_name})"
-
-    def literal_of(self, canonical: int) -> str:
-        return self.literal((_EPOCH_UTC if self.zoned else _EPOCH) + canonical * MICROSECOND)
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str):
@@ -164,6 +164,9 @@ class TimeType(KeyType):
             return _DAY_US
         raise self.mismatch(value)
 
+    def value_of(self, canonical: int) -> Value:
+        return _time_of(canonical, None)
+
     def is_shared(self, canonical: int) -> bool:  # noqa: ARG002
         return self.name == "TIME_NS"
 
@@ -178,9 +181,6 @@ class TimeType(KeyType):
 
     def literal(self, value: Value) -> str:
         return str(self.canonical(value))
-
-    def literal_of(self, canonical: int) -> str:
-        return str(canonical)
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and self._TEXT.fullmatch(value):
@@ -204,6 +204,10 @@ class ZonedTimeType(KeyType):
             return self._packed(_DAY_US, -offset_s if parts[1] == "-" else offset_s)
         raise self.mismatch(value)
 
+    def value_of(self, canonical: int) -> Value:
+        local_us, offset_s = divmod(canonical, self._OFFSETS)
+        return _time_of(local_us, timezone(timedelta(seconds=offset_s - self._OFFSETS // 2)))
+
     def _packed(self, local_us: int, offset_s: int) -> int:
         return local_us * self._OFFSETS + offset_s + self._OFFSETS // 2
 
@@ -220,9 +224,6 @@ class ZonedTimeType(KeyType):
     def literal(self, value: Value) -> str:
         return str(self.canonical(value))
 
-    def literal_of(self, canonical: int) -> str:
-        return str(canonical)
-
     def coerce(self, value: Value) -> Value:
         return value if isinstance(value, time) and value.tzinfo is not None else CANNOT_TELL
 
@@ -236,6 +237,9 @@ class IntervalType(KeyType):
         if isinstance(value, timedelta):
             return value // MICROSECOND
         raise self.mismatch(value)
+
+    def value_of(self, canonical: int) -> Value:
+        return canonical * MICROSECOND
 
     def hash(self, canonical: int) -> int:
         return stable_hash.hash_integer(canonical)
@@ -254,15 +258,18 @@ class IntervalType(KeyType):
     def literal(self, value: Value) -> str:
         return f"{self.canonical(value)}::HUGEINT"
 
-    def literal_of(self, canonical: int) -> str:
-        return f"{canonical}::HUGEINT"
-
     def coerce(self, value: Value) -> Value:
         return value if isinstance(value, timedelta) else CANNOT_TELL
 
 
 def _since_midnight_us(value: time) -> int:
     return ((value.hour * 60 + value.minute) * 60 + value.second) * 1_000_000 + value.microsecond
+
+
+def _time_of(since_midnight_us: int, zone: timezone | None) -> time:
+    if since_midnight_us == _DAY_US:
+        raise DataError("Python has no time of 24:00:00", sqlstate="22008")
+    return (_EPOCH + since_midnight_us * MICROSECOND).time().replace(tzinfo=zone)
 
 
 def _parsed(kind: type[date] | type[time], text: str) -> Value:

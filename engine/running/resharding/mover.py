@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import astuple, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.resharding import Progress, Stage, Task, Trouble
@@ -131,9 +131,9 @@ class Mover:
             case steps.Compare(scope, bits):
                 return self._compare(scope, bits)
             case steps.Read(site, scope, most_rows):
-                return ask(site, "read", astuple(scope), most_rows)
+                return ask(site, "read", _plain(scope), most_rows)
             case steps.Write(site, scope, pieces):
-                ask(site, "write", astuple(scope), self._for(site, pieces))
+                ask(site, "write", _plain(scope), self._for(site, pieces))
             case steps.Fence(site):
                 return self._has_fenced(site)
             case steps.Unfence(site):
@@ -196,7 +196,7 @@ class Mover:
 
     def _compare(self, scope: steps.Scope, bits: int) -> Mapping[int, int]:
         def digests(sites: Sequence[str], *, of_shadows: bool) -> list[bytes]:
-            asked = (astuple(scope), bits, of_shadows)
+            asked = (_plain(scope), bits, of_shadows)
             return [stream for site in sites for stream in self._sites.ask(site, "digests", *asked)]
 
         there, targets = digests(self.move.sources, of_shadows=False), self.move.targets
@@ -223,3 +223,7 @@ class Mover:
             arriving(connection, "digests", batches[0].schema, batches),
         ):
             return dict(duck.rows(connection, _DIFFERING))
+
+
+def _plain(scope: steps.Scope) -> tuple[Any, ...]:
+    return scope.family, scope.keys, scope.bits, scope.hashes

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ....resharding.steps import Scope
 from ....shards.names import shard_table, table_on
 from ....storage import duck, settings
 from ....storage.operations import Operation, apply
@@ -24,8 +25,9 @@ from .routes import KEPT_PLACE, NO_PLACE, Leg, Route, outdated, placeless
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    import pyarrow as pa
+
     from ....catalog.model import Table
-    from ....resharding.steps import Scope
     from ....transactions.writer import ShardWriter
     from ...context import Context
 
@@ -43,8 +45,8 @@ class Piece(NamedTuple):
 
 
 class Copies:
-    """For one request. live: by leg, the table here; none if they are elsewhere. files: by shard of the shadows, the
-    file of each that is not kept. check: raises unless these are still so.
+    """For one request. live, shadows: by leg; none if they are elsewhere. files: by shard of the shadows, the file of
+    each that is not kept. check: raises unless these are still so.
     """
 
     def __init__(
@@ -52,12 +54,14 @@ class Copies:
         context: Context,
         route: Route,
         live: Sequence[Table],
+        shadows: Sequence[Table],
         files: Mapping[int, int],
         check: Callable[[], object],
     ) -> None:
         self._context = context
         self._route = route
         self._live = live
+        self._shadows = shadows
         self._files = files
         self._check = check
 
@@ -76,7 +80,9 @@ class Copies:
             source, where = name, f"rowid >= {row} AND rowid < {last}"
             if not has_numbers:
                 source, where = f"(FROM {name} LIMIT {last - row} OFFSET {row})", "true"
-            return end, self._pieces(connection, number, self._select(leg, shard, source, where))
+            return end, self._pieces(
+                connection, number, self._travelling(leg, [(shard, source, where)], "true")
+            )
 
     def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
         """As `steps.Read`."""
@@ -85,9 +91,12 @@ class Copies:
         with self._reading() as connection:
             for number in self._route.families[scope.family]:
                 leg, table = self._route.legs[number], self._live[number]
-                where, shards = leg.within(scope), range(len(table.placements))
-                selects = [self._select(leg, shard, shard_table(table, shard), where) for shard in shards]
-                pieces += self._pieces(connection, number, " UNION ALL ".join(selects) + limit)
+                routed = leg.routed(scope, table.strategy)
+                wheres = dict.fromkeys(range(len(table.placements)), "true") if routed is None else routed
+                sources = [(shard, shard_table(table, shard), where) for shard, where in wheres.items()]
+                if sources:
+                    rows = self._travelling(leg, sources, leg.within(scope) if routed is None else "true")
+                    pieces += self._pieces(connection, number, rows + limit)
         return None if most_rows is not None and sum(one.rows for one in pieces) > most_rows else pieces
 
     def digests(self, scope: Scope, bits: int, *, of_shadows: bool) -> list[bytes]:
@@ -95,13 +104,19 @@ class Copies:
         selects = []
         for number in self._route.families[scope.family]:
             leg = self._route.legs[number]
-            head = f"SELECT {leg.bucket_sql(bits)} AS bucket, {leg.digest_sql} AS digest FROM"
-            for name, travels in self._shadows(leg) if of_shadows else self._sources(number):
-                selects.append(f"{head} {name} WHERE {leg.within(scope)} AND {travels}")
+            if of_shadows:
+                rows = self._arrived(leg, scope)
+            else:
+                table = self._live[number]
+                sources = [
+                    (shard, shard_table(table, shard), "true") for shard in range(len(table.placements))
+                ]
+                rows = self._travelling(leg, sources, leg.within(scope))
+            selects.append(f"SELECT {leg.bucket_sql(bits)} AS bucket, {leg.digest_sql} AS digest {rows}")
         total = f"(system.main.sum(digest) & {(1 << 64) - 1})::UBIGINT"
         query = f"SELECT bucket, count(*) AS rows, {total} AS digest FROM ({' UNION ALL '.join(selects)}) GROUP BY 1"
         with self._reading() as connection:
-            return [rows.data for rows in rows_of(connection, query, ())]
+            return [one.data for one in rows_of(connection, query, ())]
 
     def write(self, scope: Scope | None, pieces: Sequence[Piece]) -> None:
         """Put pieces in the place of the rows of a scope, or for None beside what is there. Their cells are shards."""
@@ -116,21 +131,30 @@ class Copies:
         for number in sorted({piece.leg for piece in pieces}):
             self._commit([], [piece for piece in pieces if piece.leg == number])
 
-    def _sources(self, number: int) -> list[tuple[str, str]]:
-        leg, table = self._route.legs[number], self._live[number]
-        shards = range(len(table.placements))
-        return [(shard_table(table, shard), self._route.travels_sql(leg, shard)) for shard in shards]
+    def _travelling(self, leg: Leg, sources: Sequence[tuple[int, str, str]], where: str) -> str:
+        """FROM and WHERE for the rows that travel. sources: (shard, what is read of it, a condition for it alone).
 
-    def _shadows(self, leg: Leg) -> list[tuple[str, str]]:
-        return [(_on(file, leg), "true") for file in self._files.values()]
+        All else stands there once: DuckDB's parser would take longer than the query.
+        """
+        is_dealt = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(str.lower, leg.stored)
+        listed = _listed(leg) + ", rowid" * is_dealt
+        selects = (
+            f"SELECT {listed}, {self._route.stays_sql(shard)} FROM {name} WHERE {own}"
+            for shard, name, own in sources
+        )
+        return f"FROM ({' UNION ALL '.join(selects)}) WHERE {where} AND {self._route.travels_sql(leg)}"
 
-    def _select(self, leg: Leg, shard: int, source: str, where: str) -> str:
-        cell, travels = self._route.cell_sql(leg, shard), self._route.travels_sql(leg, shard)
-        return f"SELECT {_listed(leg)}, {cell} AS {SHARD} FROM {source} WHERE {where} AND {travels}"
+    def _arrived(self, leg: Leg, scope: Scope) -> str:
+        """The same for the rows of a scope in a shadow, with the number of their file."""
+        selects = (
+            f"SELECT {_listed(leg)}, {file} AS {SHARD} FROM {_on(file, leg)}" for file in self._files.values()
+        )
+        return f"FROM ({' UNION ALL '.join(selects)}) WHERE {leg.within(scope)}"
 
-    def _pieces(self, connection: duck.Connection, number: int, query: str) -> list[Piece]:
-        """The rows of a query whose last column is their cell. Raises errors.Error for one that cannot travel."""
+    def _pieces(self, connection: duck.Connection, number: int, rows: str) -> list[Piece]:
+        """rows: as `_travelling` gives them. Raises errors.Error for one that cannot travel."""
         leg = self._route.legs[number]
+        query = f"SELECT {_listed(leg)}, {self._route.cell_sql(leg)} AS {SHARD} {rows}"
         pieces: list[Piece] = []
         types = [column.type for column in leg.columns(leg.stored)]
         if not arrow_carries(types):
@@ -138,15 +162,10 @@ class Copies:
                 _check_cell(leg, cell)
                 some = f"SELECT {_listed(leg)} FROM ({query}) WHERE {SHARD} = {cell}"
                 files = rows_of(connection, some, types, whole=True)
-                pieces += [Piece(number, cell, count, rows.format, rows.data) for rows in files]
+                pieces += [Piece(number, cell, count, one.format, one.data) for one in files]
             return pieces
-        by_cell: dict[int, list[Any]] = {}
-        for batch in list(duck.arrow_stream(connection, query, None, _BATCH_ROWS)):
-            if batch.num_rows:
-                cells = batch.column(len(types)).to_numpy()
-                _check_cell(leg, int(cells.min()))
-                for cell, part in scatter(batch.select(range(len(types))), cells, int(cells.max()) + 1):
-                    by_cell.setdefault(cell, []).append(without_views(part.gathered()))
+        by_cell = _by_cell(connection, query)
+        _check_cell(leg, min(by_cell, default=0))
         return [
             Piece(number, cell, sum(map(len, batches)), "arrow", arrow_rows(batches).data)
             for cell, batches in by_cell.items()
@@ -155,24 +174,30 @@ class Copies:
     def _deletes(self, number: int, scope: Scope) -> list[tuple[int, Operation]]:
         """What takes the rows of a scope out of a shadow, by file; nothing for those that have none."""
         leg = self._route.legs[number]
-        where, found = leg.within(scope), []
+        routed = leg.routed(scope, self._shadows[number].strategy)
+        if routed is not None:
+            files = {self._files[shard]: where for shard, where in routed.items() if shard in self._files}
+            return [
+                (file, Operation(f"DELETE FROM {_on(file, leg)} WHERE {where}"))
+                for file, where in files.items()
+            ]
+        names = [f'"duckraft identity {at}"' for at in range(len(leg.identity))]
+        pairs = list(zip(leg.identity_sql, names, strict=True))
+        # By `=` DuckDB leaves out the parts of a table that have none of the values.
+        equals = "=" if set(leg.identity) <= set(leg.table.primary_key) else "IS NOT DISTINCT FROM"
+        same = " AND ".join(f"{value} {equals} {name}" for value, name in pairs)
+        listed = ", ".join(f"{value} AS {name}" for value, name in pairs)
         with self._reading() as connection:
-            if not scope.bits:
-                having = (
-                    f"(SELECT {file} FROM {_on(file, leg)} WHERE {where} LIMIT 1)"
-                    for file in self._files.values()
-                )
-                files = duck.rows(connection, " UNION ALL ".join(having))
-                return [(file, Operation(f"DELETE FROM {_on(file, leg)} WHERE {where}")) for (file,) in files]
-            names = [f'"duckraft identity {at}"' for at in range(len(leg.identity))]
-            pairs = list(zip(leg.identity_sql, names, strict=True))
-            listed = ", ".join(f"{value} AS {name}" for value, name in pairs)
-            same = " AND ".join(f"{value} IS NOT DISTINCT FROM {name}" for value, name in pairs)
-            for file in self._files.values():
-                sql = f"DELETE FROM {_on(file, leg)} WHERE EXISTS (FROM {ROWS_NAME} WHERE {same})"
-                query = f"SELECT DISTINCT {listed} FROM {_on(file, leg)} WHERE {where}"
-                found += [(file, Operation(sql, rows=rows)) for rows in rows_of(connection, query, ())]
-        return found
+            found = _by_cell(connection, f"SELECT DISTINCT {listed}, {SHARD} {self._arrived(leg, scope)}")
+        return [
+            (
+                file,
+                Operation(
+                    f"DELETE FROM {_on(file, leg)} USING {ROWS_NAME} WHERE {same}", rows=arrow_rows(batches)
+                ),
+            )
+            for file, batches in found.items()
+        ]
 
     def _commit(self, deletes: list[tuple[int, Operation]], pieces: Sequence[Piece]) -> None:
         operations = list(deletes)
@@ -218,6 +243,18 @@ def run_on(
     for file, operation in operations:
         apply(writers[file].connection, operation, deviating)
         writers[file].record(operation)
+
+
+def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.RecordBatch]]:
+    """The rows of a query by the number in its last column, without that. Raises errors.Error."""
+    found: dict[int, list[pa.RecordBatch]] = {}
+    for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS):
+        if batch.num_rows:
+            cells = batch.column(batch.num_columns - 1).to_numpy()
+            first, rows = int(cells.min()), batch.select(range(batch.num_columns - 1))
+            for cell, part in scatter(rows, cells - first, int(cells.max()) - first + 1):
+                found.setdefault(first + cell, []).append(without_views(part.gathered()))
+    return found
 
 
 def _check_cell(leg: Leg, cell: int) -> None:

@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
@@ -31,6 +31,7 @@ from ....types import Column, Parameters
 from . import shadows
 from .blueprints import Blueprint, blueprint_of
 from .copies import Copies, Piece
+from .keys import can_be_named
 from .routes import Route, outdated
 
 if TYPE_CHECKING:
@@ -188,12 +189,13 @@ class Site:
             self._claims[self._task] = _Claim(self._epoch, route, watch, self._versions())
             self._keep(replace(shadow, epoch=self._epoch, is_closed=False))
 
-    def take(self) -> dict[int, list[tuple[str, ...]] | None]:
+    def take(self) -> dict[int, list[Hashable] | None]:
         """As `steps.Take`."""
         claim = self.check()
-        written, route = claim.watch.take(), claim.route
+        tables = [claim.route.legs[legs[0]].table for legs in claim.route.families]
         return {
-            family: route.legs[route.families[family][0]].literals(keys) for family, keys in written.items()
+            family: list(keys) if keys is not None and can_be_named(tables[family], keys) else None
+            for family, keys in claim.watch.take().items()
         }
 
     def fill(self, leg: int, shard: int, row: int, end: int, rows: int) -> tuple[int, list[tuple[Any, ...]]]:
@@ -291,7 +293,9 @@ class Site:
     def _copies(self) -> Copies:
         route, catalog, shadow = self.check().route, self._gateway.catalog, self._shadow()
         files = shadows.own_files(catalog, shadow.tables[0]) if shadow.tables else {}
-        return Copies(self._context, route, shadows.live_tables(catalog, shadow), files, self.check)
+        return Copies(
+            self._context, route, shadows.live_tables(catalog, shadow), shadow.tables, files, self.check
+        )
 
     def _versions(self) -> tuple[int, ...]:
         return tuple(table.version for table in shadows.live_tables(self._gateway.catalog, self._shadow()))

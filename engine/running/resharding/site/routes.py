@@ -10,24 +10,30 @@ Leaves to others: the route itself (`planning.py`), running these texts (`copies
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Collection
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from ....catalog.codec import table_from_json, table_to_json
-from ....errors import DataError, NoShardError, OperationalError
-from ....sharding.keys import types_of
+from ....errors import NoShardError, OperationalError
 from ....types import Column, quote_identifier
+from . import keys
 
 if TYPE_CHECKING:
     from ....catalog.model import Table
     from ....errors import Error
     from ....resharding.steps import Scope
+    from ....sharding import Strategy
 
 NO_PLACE, KEPT_PLACE = -1, -2
 """Cells of rows that cannot travel: the new layout has no shard for them, or the plan did not foresee them."""
 
+STAYS = '"duckraft stays"'
+"""The place that the shard of a row goes on being; NULL if it is written anew."""
+
 _OUTDATED = "the plan of the task is out of date"
+_LISTED_KEYS = 1024
+"""More are found faster by a join."""
 _HASHED_WHOLE = re.compile(
     r"U?(?:TINY|SMALL|BIG)INT|U?INTEGER|BOOLEAN|BLOB|DATE|TIME|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?"
     r"|DECIMAL\((?:\d|1[0-8]),\d+\)"
@@ -74,48 +80,22 @@ class Leg:
         return f"(system.main.hash({', '.join(self.identity_sql)}) & {(1 << bits) - 1}::UBIGINT)"
 
     def within(self, scope: Scope) -> str:
-        """The condition for the rows of a scope."""
-        conditions = [] if scope.keys is None else [self._has_key(cast("Sequence[Any]", scope.keys))]
+        """The condition for the rows of a scope, for which all rows are looked at."""
+        conditions = [] if scope.keys is None else [keys.joined(self.table, scope.keys)]
         if scope.bits:
             # DuckDB reads a list that is written as a text many times faster than so many literals.
             listed = f"SELECT unnest('[{','.join(map(str, scope.hashes))}]'::UBIGINT[])"
             conditions.append(f"{self.bucket_sql(scope.bits)} IN ({listed})")
         return " AND ".join(conditions) or "true"
 
-    def literals(self, keys: Collection[Hashable] | None) -> list[tuple[str, ...]] | None:
-        """Keys as locks have them, for a scope; None if they do not tell which rows are meant."""
-        if keys is None or not self.table.shard_key:
-            return None
-        types = types_of(self.table.strategy.key)
-        try:
-            return [
-                tuple(
-                    "NULL" if value is None else kind.literal_of(value)
-                    for kind, value in zip(types, key, strict=True)
-                )
-                for key in cast("Collection[Sequence[Any]]", keys)
-            ]
-        except DataError:
-            return None
+    def routed(self, scope: Scope, strategy: Strategy) -> dict[int, str] | None:
+        """For each shard of a strategy that can have rows of a scope, a condition by which an index finds them.
 
-    def _has_key(self, keys: Sequence[Sequence[str]]) -> str:
-        key = self.table.strategy.key
-        columns = [
-            kind.comparable_sql(quote_identifier(column.name))
-            for kind, column in zip(types_of(key), key, strict=True)
-        ]
-        firsts = dict.fromkeys(values[0] for values in keys)
-        # As an index would find them.
-        listed = f"{columns[0]} IN ({', '.join(firsts)})"
-        listed = f"({listed} OR {columns[0]} IS NULL)" if "NULL" in firsts else listed
-        if len(columns) == 1:
-            return listed
-        names = [f'"duckraft key {number}"' for number in range(len(columns))]
-        rows = ", ".join(f"({', '.join(values)})" for values in keys)
-        same = " AND ".join(
-            f"{column} IS NOT DISTINCT FROM {name}" for column, name in zip(columns, names, strict=True)
-        )
-        return f"{listed} AND EXISTS (FROM (VALUES {rows}) AS given({', '.join(names)}) WHERE {same})"
+        None if the scope is none of few keys, or if these do not tell the shard.
+        """
+        if scope.keys is None or scope.bits or len(scope.keys) > _LISTED_KEYS:
+            return None
+        return keys.by_shard(self.table, scope.keys, strategy)
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,18 +114,20 @@ class Route:
     stays: tuple[int | None, ...]
     trimmed: tuple[int, ...]
 
-    def travels_sql(self, leg: Leg, shard: int) -> str:
-        """The condition for the rows of a shard here that do not stay."""
-        own = self.stays[shard]
-        return "true" if own is None else f"{leg.place_sql} IS DISTINCT FROM {own}"
+    def stays_sql(self, shard: int) -> str:
+        """The column `STAYS` of the rows of a shard here."""
+        return f"{'NULL' if self.stays[shard] is None else self.stays[shard]}::INTEGER AS {STAYS}"
 
-    def cell_sql(self, leg: Leg, shard: int) -> str:
+    def travels_sql(self, leg: Leg) -> str:
+        """The condition for rows that do not stay."""
+        return f"({STAYS} IS NULL OR {leg.place_sql} IS DISTINCT FROM {STAYS})" if self.kept else "true"
+
+    def cell_sql(self, leg: Leg) -> str:
         """The cell of such a row."""
-        own, cell = self.stays[shard], f"{leg.place_sql} * {self.shards} + {leg.shard_sql}"
-        if own is not None and own not in self.trimmed:
-            cell = f"{leg.place_sql} * 0 + {KEPT_PLACE}"
-        elif self.kept:
-            is_kept = f"{leg.place_sql} IN ({', '.join(map(str, self.kept))})"
+        cell = f"{leg.place_sql} * {self.shards} + {leg.shard_sql}"
+        if self.kept:
+            whole = [place for place in self.kept if place not in self.trimmed]
+            is_kept = f"{leg.place_sql} IN ({_listed(self.kept)}) OR {STAYS} IN ({_listed(whole)})"
             cell = f"CASE WHEN {is_kept} THEN {KEPT_PLACE} ELSE {cell} END"
         return f"coalesce({cell}, {NO_PLACE})::INTEGER"
 
@@ -179,6 +161,10 @@ def placeless(table: Table) -> NoShardError:
 def is_outdated(error: Error) -> bool:
     """Whether `outdated` has made an error, in whichever database."""
     return error.sqlstate == "55000" and _OUTDATED in error.message
+
+
+def _listed(places: Collection[int]) -> str:
+    return ", ".join(map(str, places)) or "NULL"
 
 
 def _as_equal(column: Column) -> str:

@@ -11,6 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.running.reading import queries
 from duckraft.engine.running.resharding import mover, switching
+from duckraft.engine.running.resharding.site import routes
 from duckraft.engine.running.resharding.sites import Sites
 from tests.engine.running.resharding.support import (
     RANGES,
@@ -82,6 +83,8 @@ KEYS = [
     ("TIMESTAMP_NS", "'2026-01-01 10:00:00.000001'"),
     ("TIMESTAMPTZ", "'2026-01-01 10:00:00+02'"),
     ("TIME", "'10:11:12'"),
+    ("TIME", "'24:00:00'"),
+    ("TIMETZ", "'10:11:12-03:30'"),
     ("INTERVAL", "INTERVAL 30 DAY"),
     ("ENUM('a', 'b')", "'b'"),
     ("INTEGER", "NULL"),
@@ -89,8 +92,9 @@ KEYS = [
 
 
 @pytest.mark.parametrize(("kind", "value"), KEYS)
-@pytest.mark.parametrize("key", ["k", "n, k"])
-def test_the_rows_of_a_key_are_found_whatever_its_type(database, monkeypatch, kind, value, key):
+@pytest.mark.parametrize(("key", "listed_keys"), [("k", 9), ("k", 0), ("n, k", 9)])
+def test_the_rows_of_a_key_are_found_whatever_its_type(database, monkeypatch, kind, value, key, listed_keys):
+    monkeypatch.setattr(routes, "_LISTED_KEYS", listed_keys)
     session = database.session()
     session.execute(f"CREATE TABLE t (k {kind}, n INTEGER) SHARD BY HASH ({key}) SHARDS 2")
     with held_before(monkeypatch, "take", 2) as reach:

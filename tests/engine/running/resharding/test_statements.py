@@ -57,7 +57,8 @@ def test_all_that_is_defined_stays(database):
         "CREATE TYPE mood AS ENUM ('sad', 'ok')",
         "CREATE SEQUENCE ids",
         "CREATE TABLE \"my s\".\"T t\" (id BIGINT DEFAULT nextval('ids') PRIMARY KEY, m mood DEFAULT 'ok',"
-        " s VARCHAR COLLATE NOCASE NOT NULL, twice BIGINT AS (id * 2), CONSTRAINT small CHECK (id < 9), UNIQUE (id, s))",
+        " s VARCHAR COLLATE NOCASE NOT NULL, twice BIGINT AS (id * 2),"
+        " CONSTRAINT small CHECK (id < 9), UNIQUE (id, s))",
         'CREATE INDEX by_s ON "my s"."T t" (lower(s))',
         'CREATE UNIQUE INDEX by_m ON "my s"."T t" (m, id)',
         "COMMENT ON TABLE \"my s\".\"T t\" IS 'it''s'",

@@ -1,0 +1,100 @@
+"""Conditions for the rows that have some shard keys, which are given as locks have them: in their canonical forms.
+
+Promises: a condition holds for just the rows whose keys have these forms.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Hashable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, cast
+
+from ....errors import DataError, NoShardError
+from ....sharding.keys import types_of
+from ....types import quote_identifier
+
+if TYPE_CHECKING:
+    from ....catalog.model import Table
+    from ....sharding import Strategy
+    from ....sharding.strategy import Value
+
+_INTEGERS = re.compile(r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)")
+
+
+def can_be_named(table: Table, keys: Collection[Hashable]) -> bool:
+    """Whether there are such conditions. What stands for rows without a key says nothing of them."""
+    if not table.shard_key:
+        return False
+    try:
+        _literals(table, _values(table, keys))
+    except DataError:
+        return False
+    return True
+
+
+def joined(table: Table, keys: Collection[Hashable]) -> str:
+    """One that DuckDB runs as a join: 8,000 keys take as long as 1,000 in a list, which it copies for each shard."""
+    literals, kind = _literals(table, _values(table, keys)), table.strategy.key[0].type
+    firsts = f"[{_firsts(literals)}]"
+    if _INTEGERS.fullmatch(kind):
+        firsts = f"TRY_CAST('{firsts}' AS {kind}[])"
+    return _condition(table, literals, f"SELECT unnest({firsts})")
+
+
+def by_shard(table: Table, keys: Collection[Hashable], strategy: Strategy) -> dict[int, str] | None:
+    """Lists, for those shards of a strategy that can have such rows; None if it places them by other columns."""
+    names = [column.name for column in strategy.key]
+    if not set(names) <= set(table.shard_key) or (not names and strategy.shard_count > 1):
+        return None
+    found: dict[int, list[Sequence[Value]]] = {}
+    for values in _values(table, keys):
+        with suppress(NoShardError):
+            shard = strategy.shard_of([values[table.shard_key.index(name)] for name in names]) if names else 0
+            found.setdefault(shard, []).append(values)
+    literals = {shard: _literals(table, some) for shard, some in found.items()}
+    return {shard: _condition(table, some, _firsts(some)) for shard, some in literals.items()}
+
+
+def _values(table: Table, keys: Collection[Hashable]) -> list[Sequence[Value]]:
+    types = types_of(table.strategy.key)
+    return [
+        [None if form is None else kind.value_of(form) for kind, form in zip(types, key, strict=True)]
+        for key in cast("Collection[Sequence[Any]]", keys)
+    ]
+
+
+def _literals(table: Table, keys: Sequence[Sequence[Value]]) -> list[list[str]]:
+    """A number stands as it is: a statement may have named one that is out of its column's range."""
+    types = [(kind, _INTEGERS.fullmatch(kind.name) is not None) for kind in types_of(table.strategy.key)]
+    return [
+        [
+            "NULL" if value is None else str(value) if is_number else kind.literal(value)
+            for (kind, is_number), value in zip(types, values, strict=True)
+        ]
+        for values in keys
+    ]
+
+
+def _firsts(literals: Sequence[Sequence[str]]) -> str:
+    return ", ".join(dict.fromkeys(values[0] for values in literals))
+
+
+def _condition(table: Table, literals: Sequence[Sequence[str]], firsts: str) -> str:
+    """firsts: what gives the values of the key's first column."""
+    key = table.strategy.key
+    columns = [
+        kind.comparable_sql(quote_identifier(column.name))
+        for kind, column in zip(types_of(key), key, strict=True)
+    ]
+    listed = f"{columns[0]} IN ({firsts})"
+    if any(values[0] == "NULL" for values in literals):
+        listed = f"({listed} OR {columns[0]} IS NULL)"
+    if len(columns) == 1:
+        return listed
+    names = [f'"duckraft key {number}"' for number in range(len(columns))]
+    rows = ", ".join(f"({', '.join(values)})" for values in literals)
+    same = " AND ".join(
+        f"{column} IS NOT DISTINCT FROM {name}" for column, name in zip(columns, names, strict=True)
+    )
+    return f"{listed} AND EXISTS (FROM (VALUES {rows}) AS given({', '.join(names)}) WHERE {same})"
