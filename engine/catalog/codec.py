@@ -8,7 +8,7 @@ Leaves to others: checksums, format numbers and files (`store.py`); the JSON of 
 
 from __future__ import annotations
 
-from dataclasses import fields, is_dataclass
+from dataclasses import fields, is_dataclass, replace
 from enum import StrEnum
 from functools import cache
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
@@ -200,12 +200,15 @@ def table_from_json(value: Any) -> Table:
 def _grouped_to_json(one: GroupedTable) -> dict[str, Any]:
     made_by = {"made_by": list(one.made_by)} if one.made_by else {}
     change = {} if one.change is None else {"change": _grouped_change_to_json(one.change)}
-    return {"table": table_to_json(one.table), "groups": list(one.groups), **made_by, **change}
+    # Format 8 does not tell who has placed a table. Somebody may have, so it is the others that say so.
+    pinned = {} if one.table.is_pinned else {"is_free": True}
+    table = table_to_json(replace(one.table, is_pinned=False))
+    return {"table": table, "groups": list(one.groups), **made_by, **change, **pinned}
 
 
 def _grouped_from_json(value: Any) -> GroupedTable:
     return GroupedTable(
-        table_from_json(_field(value, "table", dict)),
+        replace(table_from_json(_field(value, "table", dict)), is_pinned="is_free" not in value),
         _items(value, "groups", str),
         _items(value, "made_by", str) if "made_by" in value else (),
         _grouped_change_from_json(value["change"]) if "change" in value else None,

@@ -51,12 +51,13 @@ class Layout:
     """Where the rows of tables are that move together: all have one strategy, each for its own key columns.
 
     groups: for each part of the strategy, the group that has it; none in the home database. group_shards: into how
-    many shards a group cuts its rows; 0 for as many as now.
+    many shards a group cuts its rows; 0 for as many as now. is_bare: the tables get their columns and rows only.
     """
 
     tables: tuple[Table, ...] = ()
     groups: tuple[str, ...] = ()
     group_shards: int = 0
+    is_bare: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,8 +38,8 @@ FORMAT_WITH_GROUPS = 8
 defined."""
 
 FORMAT_WITH_TASKS = 9
-"""That of a database whose rows were given another place, or are to stay where an ON clause has put them: earlier
-programs look for shard i of a table in file i."""
+"""That of a database whose rows were given another place: earlier programs look for shard i of a table in file i. It
+also tells who has placed a table: before, those over groups count as pinned, and the others as free."""
 
 
 class CatalogStore:
@@ -166,7 +166,9 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if catalog.resharding != Resharding() or any(table.is_pinned for table in catalog.listed_tables()):
+    is_pinned_here = any(table.is_pinned for table in catalog.tables.values())
+    is_free_there = any(not one.table.is_pinned for one in catalog.grouped.values())
+    if catalog.resharding != Resharding() or is_pinned_here or is_free_there:
         return FORMAT_WITH_TASKS
     if catalog.grouped or catalog.strays:
         return FORMAT_WITH_GROUPS

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from dataclasses import replace
@@ -115,6 +116,8 @@ _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.CREATE_TABLE, Stat
 """Statements besides queries and changes in whose texts DuckDB finds the gateway's views."""
 _SEE_NOTHING = frozenset({StatementKind.TRANSACTION, StatementKind.EMPTY})
 _MANY = 1 << 30
+_REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
+"""What may do so. A statement of a known shape is not taken apart to find that out."""
 _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 
 
@@ -284,6 +287,11 @@ def _check(context: Context, statement: Statement) -> None:
 
 
 def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if _REPLACES_BY_ITSELF.match(statement.written) and not parameters:
+        from .resharding.replacing import replace_online
+
+        if (result := replace_online(context, statement)) is not None:
+            return result
     if context.gateway.groups is not None or context.gateway.catalog.grouped:
         from .grouped.running import run as run_over_groups  # Late: few databases have groups.
 

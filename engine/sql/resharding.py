@@ -47,7 +47,7 @@ class Request:
 
     numbers: of shards, or that of the task. values: a bound, or those of a directory. to_values: where a bound goes.
     clause: of ALTER TABLE; behind TO, the group or the node. reversible_ms: None if it is not said. end: where its last
-    word ends.
+    word ends. is_new: by AS NEW the table is to be what CREATE TABLE … AS would make of its rows with these clauses.
     """
 
     verb: Verb
@@ -57,6 +57,7 @@ class Request:
     to_values: Values = ()
     clause: ShardClause = field(default_factory=ShardClause)
     if_exists: bool = False
+    is_new: bool = False
     cascades: bool = False
     reversible_ms: int | None = None
     is_check: bool = False
@@ -116,6 +117,7 @@ class _Parser(ClauseParser):
         if verb is not None:
             return verb
         self.fields["clause"] = self.clauses()
+        self.fields["is_new"] = self.accept("AS", "NEW")
         self.fields["cascades"] = self.accept("CASCADE")
         if self.accept("REVERSIBLE"):
             self.expect("FOR")

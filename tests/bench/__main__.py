@@ -15,6 +15,7 @@ from . import (
     flood,
     group_failover,
     groups,
+    grow,
     hot,
     larger,
     load,
@@ -423,6 +424,15 @@ def larger_command(
 def reshard_command(context: click.Context, rows: int, kills: int, count: int, seed: int) -> None:
     """Change the layout of a table on three nodes while eight sessions use it."""
     context.exit(0 if reshard.run(rows, kills, count, seed) else 1)
+
+
+@main.command("grow")
+@click.option("--megabytes", default=1000, show_default=True, type=click.IntRange(min=1))
+@click.option("--pause", default=0.0, show_default=True, help="Seconds of each session between two writes.")
+@click.pass_context
+def grow_command(context: click.Context, megabytes: int, pause: float) -> None:
+    """Let a cluster grow from three nodes to six, and shrink again, while eight sessions use it."""
+    context.exit(0 if grow.run(megabytes, pause) else 1)
 
 
 @main.command("consistent")

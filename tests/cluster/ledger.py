@@ -43,10 +43,14 @@ class Write:
 
 @dataclass
 class Ledger:
-    """rows: how many `load` has made. versions: of the keys that were written. errors: by SQLSTATE."""
+    """rows: how many `load` has made. pause_s: of each session, between two writes.
+
+    versions: of the keys that were written. errors: by SQLSTATE and message.
+    """
 
     urls: Sequence[str]
     rows: int
+    pause_s: float = 0.0
     versions: dict[int, int] = field(default_factory=dict)
     writes: list[Write] = field(default_factory=list)
     errors: Counter[str] = field(default_factory=Counter)
@@ -89,7 +93,7 @@ class Ledger:
     def _work(self, number: int) -> None:
         chance, new = random.Random(number), iter(range(self.rows + number, 1 << 62, SESSIONS))
         with closing(_Client(self, number)) as client:
-            while not self._over.is_set():
+            while not self._over.wait(self.pause_s):
                 is_new = chance.random() < 0.5
                 old = chance.randrange(number, self.rows, SESSIONS)
                 self._write(client, next(new) if is_new else old)

@@ -239,18 +239,33 @@ class Cluster:
         self._names: dict[str, str] = {}
         """Of the nodes, by the ids with which they greet. A guest has that of its node."""
         self.nodes: dict[str, Node] = {}
-        founder = ""
-        ports = iter(free_ports(3 * size))  # At once: two calls may give the same one.
-        for number in range(1, size + 1):
+        self._folder, self._small_disks = folder, small_disks
+        self._add(size)
+
+    def _add(self, count: int) -> list[Node]:
+        """So many more nodes, which do not run yet."""
+        ports, secret = (
+            iter(free_ports(3 * count)),
+            self._folder / "secret",
+        )  # At once: two calls may give the same one.
+        for number in range(len(self.nodes) + 1, len(self.nodes) + count + 1):
             name = f"n{number}"
             listen, postgres, lines = (f"127.0.0.1:{next(ports)}" for _ in range(3))
+            founder = self.nodes["n1"].place.advertise if self.nodes else ""
             advertise = self.relay(name, listen)
-            place = Place(name, folder / name, secret, listen, advertise, postgres, lines, founder)
-            disk = Disk(place.folder, disk_size) if small_disks else None
+            place = Place(name, self._folder / name, secret, listen, advertise, postgres, lines, founder)
+            disk = Disk(place.folder, self._disk_size) if self._small_disks else None
             if disk is not None:
                 self._resources.callback(disk.close)
-            self.nodes[name] = Node(place, program, disk)
-            founder = founder or advertise
+            self.nodes[name] = Node(place, self._program, disk)
+        return list(self.nodes.values())[-count:]
+
+    def grow(self, count: int, timeout_s: float = PATIENCE_S) -> None:
+        """Start so many more nodes, and wait until they serve. Raises TimeoutError."""
+        for each in self._add(count):
+            self._resources.callback(each.kill)
+            each.start()
+        self.wait_until_healthy(timeout_s)
 
     def __enter__(self) -> Cluster:
         try:

@@ -2,6 +2,7 @@
 
 database.tar.xz    embedded: definitions of all kinds, and changes that only the logs have
 node.tar.xz        the only node of a cluster, ended as by a crash
+groups.tar.xz      of commit ee4b7c0d: a table over two groups, whose catalog has format 8
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.catalog.store import FORMAT, FORMAT_WITH_GROUPS, FORMAT_WITH_PREPARED
+from duckraft.engine.catalog.store import FORMAT, FORMAT_WITH_GROUPS, FORMAT_WITH_PREPARED, FORMAT_WITH_TASKS
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.cluster.processes import Cluster
@@ -64,7 +65,7 @@ def test_a_database_opens_whole_and_has_a_new_format_only_with_what_needs_it(tmp
         session.execute("BEGIN")
         session.execute("UPDATE person SET paid = paid + 1 WHERE id < 9")
         session.execute("PREPARE TRANSACTION 'later'")
-    assert format_of(folder) == FORMAT_WITH_PREPARED
+    assert format_of(folder) == FORMAT_WITH_PREPARED, FORMAT_WITH_TASKS
     with Database.open(folder) as database, Database.open() as group, database.session() as session:
         check(session)
         session.execute("ROLLBACK PREPARED 'later'")
@@ -87,3 +88,15 @@ def test_a_node_comes_back_with_its_data(tmp_path: Path) -> None:
         node.ask("INSERT INTO person VALUES (20, 'new', 1)")
         assert node.ask("SELECT count(*) FROM person") == [(21,)]
         assert cluster.bugs() == []
+
+
+def test_a_table_over_groups_opens_and_moves(tmp_path: Path) -> None:
+    unpack("groups", tmp_path)
+    with Database.open(tmp_path / "east") as east, Database.open(tmp_path / "west") as west:
+        with Database.open(tmp_path / "home") as home:
+            home.gateway.groups = InProcess({"east": east, "west": west})
+            assert format_of(tmp_path / "home") == FORMAT_WITH_GROUPS
+            assert home.catalog.grouped["main", "t"].table.is_pinned
+            home.session().execute("MERGE SHARDS 0, 1 OF t")
+        assert east.session().execute("SELECT count(*), max(s) FROM t").fetchall() == [(100, "x99")]
+    assert format_of(tmp_path / "home") == FORMAT_WITH_TASKS

@@ -31,8 +31,8 @@ _COUNTED = ("hash", "consistent hash", "spread")
 """Strategies whose shards are alike, and only counted."""
 
 
-def altered(sites: Sites, current: Layout, clause: ShardClause) -> Layout:
-    """The layout that clauses give tables. Raises errors.Error."""
+def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool = False) -> Layout:
+    """The layout that clauses give tables. is_new: as `Request` has it. Raises errors.Error."""
     gateway = sites.context.gateway
     if clause.replication:
         raise ProgrammingError(
@@ -41,13 +41,18 @@ def altered(sites: Sites, current: Layout, clause: ShardClause) -> Layout:
             hint="ALTER TABLE … SET REPLICATION changes it.",
             position=clause.position,
         )
-    plan = planning.described(sites, current, current)
+    plan = planning.described(sites, current, replace(current, is_bare=is_new))
+    if is_new:
+        _check_plain(plan)
+        current = replace(plan.target, tables=(replace(current.tables[0], is_pinned=False),))
     is_placed = clause.is_placed
     create = CreateTable(
         False, False, False, (), plan.blueprints[0].columns_sql, 0, None, 0, True, clause, (0, 0)
     )
     groups = (
-        groups_for(sites.context, create) if is_placed or clause.colocate_with else layouts.groups_in(current)
+        groups_for(sites.context, create)
+        if is_placed or is_new or clause.colocate_with
+        else layouts.groups_in(current)
     )
     _check_groups(clause, groups)
     strategy = _strategy(sites, plan, replace(create, clause=replace(clause, groups=groups)))
@@ -63,6 +68,13 @@ def altered(sites: Sites, current: Layout, clause: ShardClause) -> Layout:
         for table in wanted.tables
     )
     return replace(wanted, tables=tuple(tables))
+
+
+def _check_plain(plan: planning.Plan) -> None:
+    """Raise NotSupportedError unless a table can be copied without all that is defined for it."""
+    table, *others = plan.source.tables
+    if others or plan.blueprints[0].generated:
+        raise NotSupportedError(f'"{table.name}" has generated columns, or a foreign key')
 
 
 def movable(sites: Sites, wanted: Layout) -> Layout:
@@ -82,7 +94,7 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
 def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strategy:
     """That of the first table."""
     context, clause, current = sites.context, create.clause, plan.source
-    table, blueprint, groups = current.tables[0], plan.blueprints[0], create.clause.groups
+    table, blueprint, groups = current.tables[0], plan.shadows[0], create.clause.groups
     indexed = (
         indexed_columns(f"CREATE INDEX i ON t {keys}") for _, unique, keys, _ in blueprint.indexes if unique
     )
@@ -117,7 +129,7 @@ def _part_count(plan: planning.Plan, clause: ShardClause) -> int | None:
     """Of a strategy that only counts them; None for the database's default."""
     current, groups = layouts.strategy_of(plan.source), clause.groups
     if not groups:
-        is_told = clause.shards is not None or current.kind == "reference"
+        is_told = clause.shards is not None or current.kind == "reference" or plan.target.is_bare
         return clause.shards if is_told else sum(plan.shards.values())
     if clause.kind == "spread":
         return len(groups)

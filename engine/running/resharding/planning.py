@@ -55,6 +55,11 @@ class Plan:
         return tuple(sorted({*self.source.groups, *self.target.groups}))
 
     @property
+    def shadows(self) -> tuple[Blueprint, ...]:
+        """The blueprints of the shadows."""
+        return tuple(one.bare() if self.target.is_bare else one for one in self.blueprints)
+
+    @property
     def definitions(self) -> str:
         """A digest of all that the shadows take over from the tables."""
         told = [

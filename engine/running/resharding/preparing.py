@@ -51,7 +51,7 @@ def prepare(sites: Sites, task: Task) -> None:
     """Take a task from PLANNING to COPYING. Raises errors.Error."""
     gateway = sites.context.gateway
     drop(sites, task)
-    plan, is_detour = planned(sites, task.wanted, may_keep=not task.reversible_s)
+    plan, is_detour = planned(sites, task.wanted, may_keep=not (task.reversible_s or task.wanted.is_bare))
     task = tasks.update(gateway, task, lambda now: replace(now, groups=plan.groups))
     sites.epoch = tasks.next_epoch(gateway)
     for site in (HOME, *plan.groups):
@@ -92,7 +92,7 @@ def drop(sites: Sites, task: Task) -> None:
 def _make(sites: Sites, site: str, plan: Plan) -> None:
     gateway, target = sites.context.gateway, plan.target
     tables: list[Table] = []
-    blueprints, kept = plan.blueprints, {one.new: one.old for one in plan.kept}
+    blueprints, kept = plan.shadows, {one.new: one.old for one in plan.kept}
     if site == HOME and not target.groups:
         tables = [_at_home(plan, number) for number in range(len(blueprints))]
     elif site in plan.targets:
@@ -117,12 +117,13 @@ def _make(sites: Sites, site: str, plan: Plan) -> None:
 
 
 def _at_home(plan: Plan, number: int) -> Table:
-    wanted, there = plan.target.tables[number], plan.blueprints[number].table
+    wanted, there = plan.target.tables[number], plan.shadows[number].table
     return replace(
         plan.source.tables[number],
         strategy=wanted.strategy,
         placements=wanted.placements,
         is_pinned=wanted.is_pinned,
+        primary_key=there.primary_key,
         replication=there.replication,
         constraint_names=there.constraint_names,
     )

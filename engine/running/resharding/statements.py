@@ -84,7 +84,9 @@ def _enter(context: Context, request: Request) -> list[Row]:
         current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
         reversible_s = _reversible_s(request, current, wanted)
         if request.is_check:
-            progress = preparing.planned(sites, wanted, may_keep=not reversible_s)[0].progress
+            progress = preparing.planned(sites, wanted, may_keep=not (reversible_s or wanted.is_bare))[
+                0
+            ].progress
             rows.append(
                 _told(
                     None,
@@ -114,6 +116,8 @@ def _wanted(sites: Sites, request: Request) -> list[Layout]:
     wanted = wishes.wanted_by(sites, request, name)
     if not _is_so(context.gateway, wanted):
         return [clauses.movable(sites, wanted)]
+    if request.is_new:
+        return []
     if not request.is_check:
         _pin(context.gateway, wanted)
     context.notices.append(Notice(f'"{name[1]}" has this layout already'))
@@ -174,6 +178,8 @@ def _find(context: Context, request: Request) -> TableKey | None:
 
 def _reversible_s(request: Request, current: Layout, wanted: Layout) -> float:
     """Raises NotSupportedError if a way back is asked for that cannot be kept."""
+    if wanted.is_bare:
+        return 0.0
     if current.tables[0].is_reference or wanted.tables[0].is_reference:
         if request.reversible_ms:
             raise NotSupportedError(

@@ -109,7 +109,7 @@ def finish(sites: Sites, task: Task) -> None:
 def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
     gateway = sites.context.gateway
     sites.ask(HOME, "swap", task.switch, _trims(task, layout, HOME))
-    if layout.groups and not task.target.groups:
+    if layout.groups and (not task.target.groups or task.wanted.is_bare):
         with shadows.changing_catalog(gateway), suppress(Error):
             _learn_definitions(sites, task)
     tasks.update(gateway, task, _concluded)
@@ -141,7 +141,7 @@ def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list
 
 def _over_groups(catalog: Catalog, plan: Plan, switch: int) -> Catalog:
     """A catalog that has the tables over the groups of the plan, or over none."""
-    for table, wanted, blueprint in zip(plan.source.tables, plan.target.tables, plan.blueprints, strict=True):
+    for table, wanted, blueprint in zip(plan.source.tables, plan.target.tables, plan.shadows, strict=True):
         one = catalog.grouped.get(table.key)
         if one is not None:
             catalog = catalog.without_grouped(one)
@@ -150,11 +150,16 @@ def _over_groups(catalog: Catalog, plan: Plan, switch: int) -> Catalog:
                 table,
                 strategy=wanted.strategy,
                 is_pinned=wanted.is_pinned,
+                primary_key=blueprint.table.primary_key,
                 placements=(),
                 version=catalog.version + 1,
                 layout=switch,
             )
-            made = blueprint.statements(quote_identifier(table.schema)) if one is None else one.made_by
+            made = (
+                blueprint.statements(quote_identifier(table.schema))
+                if one is None or plan.target.is_bare
+                else one.made_by
+            )
             catalog = catalog.with_grouped(GroupedTable(moved, plan.target.groups, tuple(made)))
     return catalog
 

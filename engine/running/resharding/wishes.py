@@ -39,7 +39,7 @@ def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
     current = layouts.together(sites.context.gateway, names)
     match request.verb:
         case Verb.ALTER:
-            return clauses.altered(sites, current, request.clause)
+            return clauses.altered(sites, current, request.clause, is_new=request.is_new)
         case Verb.SPLIT:
             return _split(sites, current, request)
         case Verb.MERGE:
@@ -73,11 +73,13 @@ def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
     )
     seen: set[TableKey] = set()
     for table in catalog.listed_tables() if groups else ():
-        if table.key in seen or name not in (None, table.key) or table.is_pinned:
+        if table.key in seen or name not in (None, table.key) or (table.is_pinned and name is None):
             continue
         beside = layouts.colocated_with(catalog, table.key)
-        free = [key for key in beside if not layouts.layout_of(catalog, [key]).tables[0].is_pinned]
-        current = layouts.together(sites.context.gateway, free)
+        free = [
+            key for key in beside if key == name or not layouts.layout_of(catalog, [key]).tables[0].is_pinned
+        ]
+        current = _unpinned(layouts.together(gateway, free))
         seen.update(one.key for one in current.tables)
         if current.groups:
             yield _evened(sites, current, groups)

@@ -5,17 +5,19 @@ Promises: keys, constraints, defaults, collations, indexes and comments are as D
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from ....catalog.codec import table_from_json, table_to_json
 from ....errors import InternalError
 from ....shards.definitions import comments_of, indexes_of, text_of
 from ....shards.shapes import shape_on
+from ....sql.collations import collations_in
 from ....sql.lexer import significant
 from ....sql.names import name_at
 from ....sql.sequences import at_gateway, from_groups
 from ....types import quote_identifier, quote_string
+from ...defining.shape import column_list
 
 if TYPE_CHECKING:
     from ....catalog.definition import Shape
@@ -52,6 +54,12 @@ class Blueprint:
             about = f"COLUMN {name}.{quote_identifier(column)}" if column else f"TABLE {name}"
             made.append(f"COMMENT ON {about} IS {quote_string(text)}")
         return made
+
+    def bare(self) -> Blueprint:
+        """That of a table which a query of all its rows would make."""
+        table = replace(self.table, primary_key=(), constraint_names=(), replication="")
+        columns_sql = column_list(table.columns, collations_in(f"CREATE TABLE t {self.columns_sql}"))
+        return Blueprint(table, columns_sql, (), (), (), (), ())
 
     def packed(self) -> tuple[Any, ...]:
         """It as plain values."""

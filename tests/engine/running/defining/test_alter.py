@@ -120,7 +120,6 @@ def test_a_new_primary_key_is_kept(database: Database, session: Session) -> None
     ("sql", "sqlstate"),
     [
         ("ALTER TABLE t DROP COLUMN k", "0A000"),
-        ("ALTER TABLE t SHARD BY HASH (v) SHARDS 2", "0A000"),
         ("ALTER TABLE t ALTER k TYPE BIGINT", "0A000"),
         ("ALTER TABLE t ALTER COLUMN k TYPE VARCHAR COLLATE nocase", "0A000"),
         ("ALTER TABLE t ADD PRIMARY KEY (v)", "0A000"),

@@ -1,0 +1,83 @@
+"""`CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` is a task, too, so that nobody waits while its rows are copied.
+
+Promises: the table is what the statement has always made of it: columns and rows, without keys, defaults or indexes.
+Leaves to others: any other CREATE TABLE, and this one where a task could not do it (`defining/tables.py`).
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from ...errors import Error, Notice, QueryCanceledError
+from ...sql.clauses import CreateTable, parse_create_table
+from ...sql.lexer import significant
+from ...sql.names import name_at
+from ...storage import interruption
+from ...types import quote_identifier
+from ..defining.tables import created
+
+if TYPE_CHECKING:
+    from ...results.result import Result
+    from ...sql.statement import Statement
+    from ..context import Context
+
+_REFUSED = ("0A", "22", "42")
+"""Classes of errors that come before there is a task."""
+
+
+def replace_online(context: Context, statement: Statement) -> Result | None:
+    """Run a CREATE OR REPLACE TABLE as a task; None if it is not one for that. Raises errors.Error."""
+    sql = statement.text
+    if context.connections.transactions.explicit is not None or context.temporaries or statement.is_temporary:
+        return None
+    create = parse_create_table(sql)
+    if not _copies_itself(context, create):
+        return None
+    name = ".".join(map(quote_identifier, create.name))
+    clauses = sql[create.clause.position - 1 : create.query_start]
+    try:
+        told = context.run(f"ALTER TABLE {name} {clauses} NEW NOWAIT").fetchall()
+    except Error as error:
+        error.position = None
+        if error.sqlstate.startswith(_REFUSED):
+            return None  # The other road does it, or says at which place of the user's text it cannot.
+        raise
+    if not told:
+        return None
+    context.notices.append(
+        Notice(
+            f'"{create.name[-1]}" gets its columns and rows only',
+            hint=f"ALTER TABLE {name} SHARD BY … keeps keys, constraints, defaults and indexes, too.",
+        )
+    )
+    return created(_rows_of(context, told[0][0]))
+
+
+def _copies_itself(context: Context, create: CreateTable) -> bool:
+    """Whether it gives a table all of its own rows, and nothing new but a strategy."""
+    gateway, clause = context.gateway, create.clause
+    if create.query is None or create.columns_sql or not create.with_data or clause.kind is None:
+        return False
+    lexemes = significant(create.query)
+    words = [lexeme.upper or lexeme.text for lexeme in lexemes[:3]]
+    found = name_at(lexemes, 3 if words == ["SELECT", "*", "FROM"] else 1) if "FROM" in words[::2] else None
+    if found is None or found[1] != len(lexemes) or words[0] not in ("SELECT", "FROM"):
+        return False
+    source, target = (
+        gateway.find_table(name) or gateway.find_grouped(name) for name in (found[0], create.name)
+    )
+    return source is not None and source is target
+
+
+def _rows_of(context: Context, task: int) -> int:
+    """How many rows a task has copied, once it has switched. It ends with the statement that is cancelled."""
+    try:
+        rows: int = context.run(f"WAIT FOR TASK {task}").fetchall()[0][3]
+    except QueryCanceledError as error:
+        interruption.renew()
+        with suppress(Error), interruption.undisturbed():  # Else it has switched.
+            context.run(f"CANCEL TASK {task} NOWAIT").close()
+            error.hint = None
+        raise
+    return rows

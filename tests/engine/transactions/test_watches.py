@@ -1,0 +1,38 @@
+"""The keys that transactions have written."""
+
+from __future__ import annotations
+
+from duckraft.engine.transactions import watches
+from duckraft.engine.transactions.locks import rows_on
+from duckraft.engine.transactions.watches import Watches
+
+TABLES = {("main", "t"): 0, ("main", "u"): 1}
+
+
+def test_keys_are_told_once_and_only_of_its_tables():
+    watch = Watches().begin(TABLES)
+    watch.note(
+        [
+            (rows_on(("main", "t"), 3), (1,)),
+            (rows_on(("main", "other"), 0), (2,)),
+            (("keys", "main", "u"), None),
+        ]
+    )
+    assert (watch.take(), watch.take()) == ({0: {(1,)}}, {})
+
+
+def test_a_whole_shard_and_too_many_keys_are_any(monkeypatch):
+    monkeypatch.setattr(watches, "MOST_KEYS", 2)
+    watch = Watches().begin(TABLES)
+    watch.note([(rows_on(("main", "t"), 0), None), (rows_on(("main", "t"), 0), (1,))])
+    watch.note((rows_on(("main", "u"), 0), (key,)) for key in range(3))
+    assert watch.take() == {0: None, 1: None}
+
+
+def test_one_ends_or_all():
+    known = Watches()
+    first, second, third = (known.begin(TABLES) for _ in range(3))
+    known.end(first)
+    assert (first.is_whole, known.all) == (False, (second, third))
+    known.end()
+    assert (second.is_whole, third.is_whole, known.all) == (False, False, ())
