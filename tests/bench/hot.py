@@ -46,7 +46,7 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """before, after: by node. events: of the balancer. took_s: from turning it on until no shard was too busy."""
+    """before, after: by node. events: of the balancer. took_s: from turning it on until nothing was left to move."""
 
     before: Mapping[str, Load]
     after: Mapping[str, Load]
@@ -72,7 +72,7 @@ def run(rows: int, count: int, replicas: int, seconds: float) -> bool:
             f"{100 * before.busy:10.0f}{100 * after.busy:8.0f}"
         )
     click.echo(
-        f"\nno shard is too busy after {outcome.took_s:.0f} s; longest wait of a write"
+        f"\nnothing is left to move after {outcome.took_s:.0f} s; longest wait of a write"
         f" {outcome.longest_write_s:.2f} s (goal {WAIT_S_GOAL:g})"
     )
     click.echo("\n".join(outcome.wrong[:20]) or "no error, and every row is as it was acknowledged")
