@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..errors import Error, IntegrityError, ProgrammingError
+from ..errors import Error, IntegrityError, OperationalError, ProgrammingError
 from ..gateway.own_settings import as_written, reading_own
 from ..gateway.recording import recording
 from ..results.result import Result
@@ -116,6 +116,7 @@ _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.CREATE_TABLE, Stat
 """Statements besides queries and changes in whose texts DuckDB finds the gateway's views."""
 _SEE_NOTHING = frozenset({StatementKind.TRANSACTION, StatementKind.EMPTY})
 _MANY = 1 << 30
+_GONE_TO_GROUPS = "a table of the statement is over groups by now"
 _REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
 """What may do so. A statement of a known shape is not taken apart to find that out."""
 _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
@@ -141,6 +142,8 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
     context.begun = layout, statement
     if context.catalog_version is not None or context.switches is not None:
         fencing.check(context, statement)
+    if context.client.node and own.explicit is not None:
+        _check_is_ours(context, statement)
     try:
         temporary.keep_up(context)
         _settle_moment(context, statement)
@@ -170,6 +173,15 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
     if result.streaming and transaction is not None:
         result.on_error = lambda error: _fail(context, error) if own.explicit is transaction else None
     return result
+
+
+def _check_is_ours(context: Context, statement: Statement) -> None:
+    """Refuse what another node has sent before it heard that the table has gone to groups.
+
+    Its transaction would have two sessions in each of them, and neither would see what the other has written.
+    """
+    if statement.kind is not StatementKind.TRANSACTION and _is_for_groups(context, statement):
+        raise OperationalError(_GONE_TO_GROUPS, sqlstate="55000", hint="Send it again.", retryable=True)
 
 
 def _run_anywhere(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -229,6 +241,12 @@ def _run_in_cluster(
 
     try:
         return forwarding.run(context, cluster, statement, parameters, _run_here)
+    except OperationalError as error:
+        if error.message != _GONE_TO_GROUPS or HANDED_IN in statement.written:
+            raise
+        context.at_primary.forget_definitions()
+        forwarding.catch_up(context)
+        raise switches.MovedError from None
     except ProgrammingError as error:
         is_alone = context.connections.transactions.explicit is None and HANDED_IN not in statement.written
         if error.sqlstate != "42P01" or not is_alone:

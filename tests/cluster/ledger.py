@@ -45,12 +45,14 @@ class Write:
 class Ledger:
     """rows: how many `load` has made. pause_s: of each session, between two writes.
 
-    versions: of the keys that were written. errors: by SQLSTATE and message.
+    in_transactions: whether half of them read their row again between BEGIN and COMMIT. versions: of the keys that were
+    written. errors: by SQLSTATE and message.
     """
 
     urls: Sequence[str]
     rows: int
     pause_s: float = 0.0
+    in_transactions: bool = False
     versions: dict[int, int] = field(default_factory=dict)
     writes: list[Write] = field(default_factory=list)
     errors: Counter[str] = field(default_factory=Counter)
@@ -106,7 +108,8 @@ class Ledger:
         if before is None:
             payload = hashlib.md5(str(key).encode()).hexdigest()
             sql, values = "INSERT INTO ledger VALUES (?, ?, ?)", [key, after, payload]
-        while (done := client.run(sql, values)) is None:
+        run = client.transact if self.in_transactions and client.transacts else client.run
+        while (done := run(sql, values)) is None:
             found = client.version(key)
             if found == after:
                 break
@@ -130,6 +133,7 @@ class _Client:
 
     def __init__(self, ledger: Ledger, number: int) -> None:
         self.last = number
+        self.transacts = number % 4 > 1
         self._ledger = ledger
         self._turn = number
         self._database = self._session = None
@@ -140,7 +144,7 @@ class _Client:
             if self._session is None:
                 self._database = connect_remote(self._ledger.urls[self._turn % len(self._ledger.urls)])
                 self._session = self._database.session()
-            result = self._session.execute(sql, parameters)
+            result = self._session.execute(sql, parameters or None)
             return result.rowcount, result.fetchall()
         except Error as error:
             self._ledger.errors[f"{error.sqlstate} {error.message[:70]}"] += 1
@@ -149,6 +153,15 @@ class _Client:
                 self._turn += 1
             time.sleep(0.01)
             return None
+
+    def transact(self, sql: str, parameters: list) -> tuple[int, list] | None:
+        """As `run`, for a write of the ledger in a transaction of its own."""
+        key, version = parameters[:2] if sql.startswith("INSERT") else reversed(parameters)
+        done = self.run("BEGIN", []) and self.run(sql, parameters)
+        seen = done and self.run("SELECT version FROM ledger WHERE id = ?", [key])
+        if seen and seen[1] != [(version,)]:
+            self._ledger.wrong.append(f"a transaction has seen {seen[1]} of its own {key}")
+        return done if self.run("COMMIT" if seen else "ROLLBACK", []) and seen else None
 
     def version(self, key: int) -> int | None:
         while (done := self.run("SELECT version FROM ledger WHERE id = ?", [key])) is None:

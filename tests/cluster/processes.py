@@ -244,10 +244,8 @@ class Cluster:
 
     def _add(self, count: int) -> list[Node]:
         """So many more nodes, which do not run yet."""
-        ports, secret = (
-            iter(free_ports(3 * count)),
-            self._folder / "secret",
-        )  # At once: two calls may give the same one.
+        secret = self._folder / "secret"
+        ports = iter(free_ports(3 * count))  # At once: two calls may give the same one.
         for number in range(len(self.nodes) + 1, len(self.nodes) + count + 1):
             name = f"n{number}"
             listen, postgres, lines = (f"127.0.0.1:{next(ports)}" for _ in range(3))

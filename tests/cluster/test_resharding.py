@@ -20,10 +20,9 @@ def test_into_groups_and_back_without_an_error(tmp_path: Path) -> None:
         first.ask("CREATE REPLICATION GROUP east ON NODES (n1)")
         first.ask("CREATE REPLICATION GROUP west ON NODES (n2)")
         ledger.load(first, "SHARD BY HASH (id) SHARDS 2", ROWS)
+        urls = [node.place.url_for(PATIENCE_S) for node in (first, second)]
         with (
-            ledger.Ledger(
-                [first.place.url_for(PATIENCE_S), second.place.url_for(PATIENCE_S)], ROWS, 0.1
-            ) as sessions,
+            ledger.Ledger(urls, ROWS, 0.1, in_transactions=True) as sessions,
             psycopg.connect(f"postgresql://{second.place.postgres}/duckraft", autocommit=True) as client,
         ):
             for sql in (

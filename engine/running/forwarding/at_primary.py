@@ -154,6 +154,10 @@ class AtPrimary:
             cluster.wait_readable(Consistency.STRONG, TURN_S, only_definitions=True)
             self._knows_definitions = True
 
+    def forget_definitions(self) -> None:
+        """They have changed before the transaction had the lock that keeps them."""
+        self._knows_definitions = False
+
     def end(self, context: Context, cluster: Cluster, sql: str) -> str:
         """End the transaction by COMMIT or PREPARE TRANSACTION there; the tag. In any case the session is in none then.
 

@@ -74,6 +74,11 @@ class Plan:
         return hashlib.sha256(repr((told, self.macros)).encode()).hexdigest()[:32]
 
     @property
+    def is_uniform(self) -> bool:
+        """Whether all sites have as many shards, which a route back to them takes for granted."""
+        return len(set(self.shards.values())) == 1
+
+    @property
     def targets(self) -> tuple[str, ...]:
         """The sites that get rows."""
         kept = {one.new for one in self.kept}

@@ -78,6 +78,7 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
     catalog = _over_groups(shadows.swapped(before, shadow, switch, is_closed=has_more), plan, switch)
     left = replace(plan.source, group_shards=plan.shards[plan.sources[0]] if plan.source.groups else 0)
     now = replace(now, stage=Stage.SWITCHING, target=left, switch=switch, trouble=Trouble(), is_paused=False)
+    now = now if plan.is_uniform else replace(now, reversible_s=0.0)
     now = now if has_more else _concluded(now)
     Site(sites.context, task.number, sites.epoch).check()
     try:

@@ -10,13 +10,14 @@ Leaves to others: who may ask for it (`requests.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ....catalog.definition import placements_for
 from ....catalog.model import REFERENCE_SHARD, Catalog, Table
 from ....catalog.resharding import Resharding, Shadow
+from ....errors import Error
 from ....gateway.names import full_type_names
 from ....shards.names import schema_on, table_on
 from ....sql.sequences import in_groups, on_shards
@@ -157,6 +158,10 @@ def drop(context: Context, task: int, epoch: int) -> None:
         if shadow is not None:
             _drop_files(context, shadow)
         amend(gateway, lambda resharding: resharding.without_shadow(task, epoch))
+    used = {file for table in gateway.catalog.tables.values() for file in table.placements}
+    for file in {file for table in (shadow.tables if shadow else ()) for file in table.placements} - used:
+        with suppress(Error):  # Nothing else would write it, and give its room on the disk back.
+            gateway.transactions.stores[file].checkpoint()
 
 
 def _drop_files(context: Context, shadow: Shadow) -> None:
