@@ -7,6 +7,7 @@ Leaves to others: the rules (`resharding/rules.py`), the attempts (`runner.py`),
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
@@ -29,6 +30,8 @@ from .site.shadows import changing_catalog
 if TYPE_CHECKING:
     from .planning import Plan
     from .sites import Sites
+
+log = logging.getLogger("duckraft.tasks")
 
 SHARE = 0.25
 FENCE_S = 0.15
@@ -57,6 +60,7 @@ class Mover:
         self._rest = rest
         self._fence: ExitStack | None = None
         """What is held for HOME's."""
+        self._fenced_at = 0.0
         self._rounds = 0
         """Of fences, in vain."""
 
@@ -144,6 +148,8 @@ class Mover:
                         self._let_go()
             case steps.Decide():
                 self.task = switching.decide(self._sites, self.task, self._plan)
+                waited_s = time.monotonic() - self._fenced_at
+                log.info("task %d has decided its switch, %.3f s behind its fence", self.task.number, waited_s)
             case _:
                 self._back_off()
         return None
@@ -178,6 +184,7 @@ class Mover:
             held.enter_context(changing_catalog(self._gateway))  # First: an export has it for long.
             if any(task.stage is Stage.SWITCHING for task in self._gateway.catalog.resharding.tasks):
                 return "another task is switching"
+            self._fenced_at = time.monotonic()
             try:
                 locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
             except LockTimeoutError as error:

@@ -9,7 +9,6 @@ Leaves to others: each stage (`preparing.py`, `mover.py`, `switching.py`).
 
 from __future__ import annotations
 
-import logging
 import threading
 import time
 from contextlib import suppress
@@ -22,14 +21,12 @@ from ...gateway.sessions import Client
 from ...resharding import rules
 from ...threads import start_thread
 from . import layouts, planning, preparing, switching, tasks
-from .mover import Mover
+from .mover import Mover, log
 from .site.routes import is_outdated
 from .sites import Sites
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
-
-log = logging.getLogger("duckraft.tasks")
 
 _LOOK_S = 0.02
 _FOLLOW_S = 1.0
