@@ -7,7 +7,6 @@ Leaves to others: the rules (`resharding/rules.py`), the attempts (`runner.py`),
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
@@ -30,8 +29,6 @@ from .site.shadows import changing_catalog
 if TYPE_CHECKING:
     from .planning import Plan
     from .sites import Sites
-
-log = logging.getLogger("duckraft.tasks")
 
 SHARE = 0.25
 FENCE_S = 0.15
@@ -149,7 +146,7 @@ class Mover:
             case steps.Decide():
                 self.task = switching.decide(self._sites, self.task, self._plan)
                 waited_s = time.monotonic() - self._fenced_at
-                log.info("task %d has decided its switch, %.3f s behind its fence", self.task.number, waited_s)
+                tasks.log.info("task %d has switched, %.3f s behind its fence", self.task.number, waited_s)
             case _:
                 self._back_off()
         return None

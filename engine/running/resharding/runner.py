@@ -21,7 +21,7 @@ from ...gateway.sessions import Client
 from ...resharding import rules
 from ...threads import start_thread
 from . import layouts, planning, preparing, switching, tasks
-from .mover import Mover, log
+from .mover import Mover
 from .site.routes import is_outdated
 from .sites import Sites
 
@@ -98,7 +98,9 @@ class _Runner:
                 except Exception as error:
                     failure = error if isinstance(error, Error) else InternalError(repr(error))
                     if self._task() is not None:
-                        log.info("task %d: %s", task.number, failure.message, exc_info=failure is not error)
+                        tasks.log.info(
+                            "task %d: %s", task.number, failure.message, exc_info=failure is not error
+                        )
                         with suppress(Error):
                             self._after(failure)
                         self._closing.wait(min(0.05 * 2**self._failures, 2.0))

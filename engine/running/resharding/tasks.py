@@ -6,6 +6,7 @@ Leaves to others: doing the work (`runner.py`).
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable, Collection
 from dataclasses import replace
@@ -19,6 +20,8 @@ from .site.shadows import amend
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
+
+log = logging.getLogger("duckraft.tasks")
 
 
 class SteeredError(OperationalError):
@@ -83,7 +86,10 @@ def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Tas
 
     with gateway.write_lock:
         amend(gateway, updated)
-        return find(gateway.catalog.resharding, task.number)
+        now = find(gateway.catalog.resharding, task.number)
+    if now.stage is not task.stage:
+        log.info("task %d is %s", now.number, now.state)
+    return now
 
 
 def next_epoch(gateway: Gateway) -> int:
