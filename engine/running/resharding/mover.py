@@ -1,15 +1,15 @@
 """Carries out what the rules of a move ask, for one attempt of a task; and fills the shadows before they are compared.
 
-Promises: while clients are at work on any of the sites, the copy takes `SHARE` of the time and rests for the remainder.
-It never rests, and heeds nobody, behind a fence.
+Promises: while clients are at work on any of the sites, the copy rests so that it takes `SHARE` of a processor. It
+never rests, and heeds nobody, behind a fence.
 Leaves to others: the rules (`resharding/rules.py`), the attempts (`runner.py`), the decision (`switching.py`).
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -30,7 +30,8 @@ if TYPE_CHECKING:
     from .planning import Plan
     from .sites import Sites
 
-SHARE = 0.25
+SHARE = 0.15
+"""Replicas take as much again, each. By the time that passes instead, a busy machine would throttle a task twice."""
 FENCE_S = 0.15
 """How long a fence waits for open transactions at first; so long those wait that begin meanwhile."""
 _PATIENT_ROUNDS, _FENCE_MAX_S = 8, 5.0
@@ -81,9 +82,8 @@ class Mover:
         begun_at = saved_at = time.monotonic()
         rows_before = progress.rows_done
         while progress.part < len(parts):
-            piece_at = time.monotonic()
-            progress = self._fill_piece(*parts[progress.part], progress)
-            self.yield_to_clients(time.monotonic() - piece_at)
+            with self.throttled():
+                progress = self._fill_piece(*parts[progress.part], progress)
             if (now := time.monotonic()) > saved_at + _SAVE_S:
                 rate = (progress.rows_done - rows_before) / (now - begun_at)
                 self.change(progress=replace(progress, rows_per_s=rate), trouble=Trouble())
@@ -91,9 +91,13 @@ class Mover:
         rate = (progress.rows_done - rows_before) / max(time.monotonic() - begun_at, 1e-3)
         self.change(progress=replace(progress, rows_per_s=rate), stage=Stage.FOLLOWING, trouble=Trouble())
 
-    def yield_to_clients(self, worked_s: float) -> None:
-        """Rest after some work, if others need the nodes. Raises SteeredError."""
-        self._rest(worked_s * (1 / SHARE - 1) if self._sites.has_clients_at_work else 0.0)
+    @contextmanager
+    def throttled(self) -> Iterator[None]:
+        """Rest behind some work, if others need the nodes. Raises SteeredError."""
+        begun_at, worked_s = time.monotonic(), self._sites.worked_s
+        yield
+        due_at = begun_at + (self._sites.worked_s - worked_s) / SHARE
+        self._rest(due_at - time.monotonic() if self._sites.has_clients_at_work else 0.0)
 
     def change(self, **fields: Any) -> None:
         """Have the catalog say something else of the task. Raises errors.Error."""

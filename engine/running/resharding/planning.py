@@ -28,7 +28,7 @@ TRIM_S = 0.25
 _DELETE_S, _HASH_S, _COMPARE_S = 0.9e-6, 0.12e-6, 0.015e-6
 """What it takes to delete a row, and to find its place by a hash or by comparing."""
 _ROWS_PER_S, _BYTES_PER_S, _FIXED_S = 300_000, 40e6, 0.5
-_PIECE_BYTES, _PIECE_ROWS = 2 << 20, 50_000
+_PIECE_BYTES, _PIECE_ROWS = 6 << 20, 50_000
 
 Counts = Mapping[tuple[int, int], int]
 """How many rows go from each old place to each new one."""

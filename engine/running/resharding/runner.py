@@ -159,10 +159,9 @@ class _Runner:
         mover.carry_out(rules.catch_up(mover.move))
         while is_back and not self._idle(mover, _FOLLOW_S):
             switching.check_definitions(sites, task, plan)
-            begun_at = time.monotonic()
-            mover.carry_out(rules.follow(mover.move))
+            with mover.throttled():
+                mover.carry_out(rules.follow(mover.move))
             self._failures = 0
-            mover.yield_to_clients(time.monotonic() - begun_at)
         mover.carry_out(rules.switch(mover.move))
 
     def _idle(self, mover: Mover, duration_s: float) -> bool:
@@ -182,7 +181,7 @@ class _Runner:
                 raise tasks.SteeredError
             if (now.is_paused and not may_be_paused) or _has_expired(now):
                 raise tasks.SteeredError
-            if time.monotonic() >= ends_at:
+            if time.monotonic() >= ends_at or now.is_reversing > task.is_reversing:
                 return now
             self._closing.wait(min(5 * _LOOK_S, ends_at - time.monotonic()))
 

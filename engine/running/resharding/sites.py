@@ -38,11 +38,17 @@ class Sites:
         self.checked_version = -1
         self._execute = execute
         self._at_work_until = 0.0
+        self._elsewhere_s = 0.0
 
     @property
     def has_clients_at_work(self) -> bool:
         """Whether one of them has said so lately."""
         return time.monotonic() < self._at_work_until
+
+    @property
+    def worked_s(self) -> float:
+        """The processor time of this thread so far, and of those that have answered it."""
+        return time.thread_time() + self._elsewhere_s
 
     def ask(self, site: str, name: str, *arguments: Any) -> Any:
         """What the method of this name of `Site` gives there. Raises errors.Error."""
@@ -50,7 +56,8 @@ class Sites:
             return getattr(Site(self.context, 0, 0), name)(*arguments)
         request = [packed((name, self.task, self.epoch, *arguments))]
         ((told,),) = self.execute(site, STEP, request).fetchall()
-        answer, is_at_work = read_value(told, 0)[0]
+        answer, worked_s, is_at_work = read_value(told, 0)[0]
+        self._elsewhere_s += 0.0 if site == HOME else worked_s
         if is_at_work:
             self._at_work_until = time.monotonic() + _AT_WORK_S
         return answer

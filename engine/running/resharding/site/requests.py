@@ -1,6 +1,7 @@
 """What a task asks of a database, and whether it may: `RESHARD STEP ?`, whose parameter and answer are packed values.
 
-    (name of a method of `Site`, task, epoch, its arguments…)    gives    (its answer, whether clients are at work)
+    asked       name of a method of `Site`, task, epoch, its arguments…
+    answered    what it gives, the seconds of processor time that it has taken, whether clients are at work
 
 Promises: as `resharding/steps.py` says of sites. The requests of one task are served one at a time.
 Leaves to others: sending them (`sites.py`), rows (`copies.py`), files and the catalog (`shadows.py`).
@@ -85,10 +86,10 @@ def serve(context: Context, parameters: Parameters) -> Result:
     name, task, epoch, *arguments = read_value(request, 0)[0]
     if client.protocol != EMBEDDED and name not in _FOR_CLIENTS:
         raise _not_for_clients()
-    site = Site(context, task, epoch)
+    site, begun_s = Site(context, task, epoch), time.thread_time()
     with context.gateway.shared(Claims).turns.setdefault(task, threading.RLock()):
         answer = getattr(site, name)(*arguments)
-    rows = [(packed((answer, _has_clients_at_work(context.gateway))),)]
+    rows = [(packed((answer, time.thread_time() - begun_s, _has_clients_at_work(gateway))),)]
     return Result((Column("answer", "BLOB"),), "RESHARD", rows=rows, rowcount=1)
 
 
