@@ -54,7 +54,7 @@ def run(rows: int, kills: int, groups: int, seed: int) -> bool:
             is_fast = _with_kills(cluster, sessions, kills, seed) if kills else _in_turn(cluster, sessions)
         wrong = [*sessions.check(cluster["n2"]), *cluster.bugs()]
         wrong += [
-            str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _PATIENCE_S) if "differs" in str(row)
+            str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _PATIENCE_S) if row[5]
         ]
     return report(sessions, wrong) and is_fast and bool(kills or not sessions.errors)
 
@@ -105,12 +105,13 @@ def _with_kills(cluster: Cluster, sessions: ledger.Ledger, kills: int, seed: int
         watcher = next(node for node in cluster.nodes.values() if node is not victim)
         stage = chance.choice(["planning", "copying", "following", "following", "cleaning"])
         begun_s = time.monotonic()
-        ((last, *_),) = watcher.ask(f"{sql.format(last=last)} NOWAIT", _PATIENCE_S)
-        _reach(watcher, last, (stage, "reversing", *_SETTLED))
+        last = _begin(watcher, sql, last)
+        settled = tuple(one for one in _SETTLED if one != "reversible" or "{last}" not in sql)
+        _reach(watcher, last, (stage, "reversing", *settled))
         time.sleep(chance.random() * (1.0 if stage in ("copying", "following") else 0.05))
         state = _reach(watcher, last, None)
         victim.kill()
-        ended = _reach(watcher, last, _SETTLED)
+        ended = _reach(watcher, last, settled)
         time.sleep(1)
         what = f"{number + 1}: {victim.name}{'*' * (victim is primary)} at {state}, {ended}"
         waits.append(told(sessions, what, begun_s)[1])
@@ -124,6 +125,22 @@ def _with_kills(cluster: Cluster, sessions: ledger.Ledger, kills: int, seed: int
         f"* the primary. Longest wait in a round: median {waits[kills // 2]:.2f} s, most {waits[-1]:.2f} s"
     )
     return True
+
+
+def _begin(node: Node, sql: str, last: int) -> int:
+    """The task of a change. A busy machine has failovers of its own, behind which it may have begun or not."""
+    is_reverse = "{last}" in sql
+    task = last + (not is_reverse)
+    while True:
+        try:
+            node.ask(f"{sql.format(last=last)} NOWAIT", _PATIENCE_S)
+        except Error as error:
+            if error.outcome_known and not error.retryable:
+                raise
+            states = node.ask(f"SELECT state FROM duckraft.tasks WHERE task = {task}")
+            if not states or (is_reverse and states == [("reversible",)]):
+                continue
+        return task
 
 
 def _reach(node: Node, task: int, states: tuple[str, ...] | None) -> str:
