@@ -267,7 +267,7 @@ class Session:
         self.statement, self.since = sql, time.time()
         return True
 
-    def end_lookup(self, key: object, rows: int) -> None:
+    def end_lookup(self, rows: int, key: object = None) -> None:
         """What `begin_lookup` was asked about was looked up, in the place of running its text. rows: so many."""
         execution = Execution(self.statement, self.name, self.since, self.client.user, (key,), rows=rows)
         self.context.gateway.monitor.finish(execution, time.time() - self.since)

@@ -193,7 +193,7 @@ def table_from_json(value: Any) -> Table:
         foreign_keys=tuple(_foreign_key_from_json(key) for key in _list_if_there(value, "foreign_keys")),
         constraint_names=_items(value, "constraint_names", str) if "constraint_names" in value else (),
         layout=_field({"layout": 0, **value}, "layout", int),
-        is_pinned="is_pinned" in value,
+        is_pinned=_flag(value, "is_pinned"),
     )
 
 
@@ -208,7 +208,7 @@ def _grouped_to_json(one: GroupedTable) -> dict[str, Any]:
 
 def _grouped_from_json(value: Any) -> GroupedTable:
     return GroupedTable(
-        replace(table_from_json(_field(value, "table", dict)), is_pinned="is_free" not in value),
+        replace(table_from_json(_field(value, "table", dict)), is_pinned=not _flag(value, "is_free")),
         _items(value, "groups", str),
         _items(value, "made_by", str) if "made_by" in value else (),
         _grouped_change_from_json(value["change"]) if "change" in value else None,
@@ -354,6 +354,11 @@ def _pending_from_json(value: Any) -> PendingChange:
             for each in _field(value, "statements", list)
         ),
     )
+
+
+def _flag(value: Any, name: str) -> bool:
+    """The field `name` of a JSON object, a truth; none is false."""
+    return name in value and _field(value, name, bool)
 
 
 def _list_if_there(value: Any, name: str) -> list[Any]:

@@ -170,7 +170,7 @@ class PostgresConnection(Connection[messages.Message]):
         if rows is None or answer is None:
             self.go_on(list(series.messages))
             return
-        series.session.end_lookup(series.key, len(rows))
+        series.session.end_lookup(len(rows), series.key)
         self.listening.statements += 1
         self._write(answer)
         self.go_on([])

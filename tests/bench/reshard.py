@@ -53,9 +53,7 @@ def run(rows: int, kills: int, groups: int, seed: int) -> bool:
         with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows) as sessions:
             is_fast = _with_kills(cluster, sessions, kills, seed) if kills else _in_turn(cluster, sessions)
         wrong = [*sessions.check(cluster["n2"]), *cluster.bugs()]
-        wrong += [
-            str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _PATIENCE_S) if row[5]
-        ]
+        wrong += [str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _PATIENCE_S) if row[5]]
     return report(sessions, wrong) and is_fast and bool(kills or not sessions.errors)
 
 

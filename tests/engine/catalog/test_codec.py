@@ -30,6 +30,7 @@ from duckraft.engine.catalog.model import (
     Table,
     TableState,
 )
+from duckraft.engine.catalog.resharding import Kept, Layout, Resharding, Shadow, Stage, Task
 from duckraft.engine.sharding import (
     ConsistentHashStrategy,
     DirectoryStrategy,
@@ -172,7 +173,7 @@ def test_a_value_of_the_wrong_type_anywhere_is_refused(wrong: Any) -> None:
         ("access", "roles", 1, "valid_until"),
     ]
     truths = [("access", "roles", number, name) for number in (0, 1) for name in ("login", "superuser")]
-    truths.append(("grouped", 0, "change", "is_undone"))
+    truths += [("grouped", 0, "change", "is_undone"), ("grouped", 0, "is_free")]
     assert believed == (may_be_none if wrong is None else truths if wrong is True else [])
 
 
@@ -188,6 +189,30 @@ def test_a_catalog_of_format_1_has_none_of_what_came_later() -> None:
     without = replace(full(), sequences=(), comments=(), pending=None, access=Access(), alerts=AlertRules())
     without = replace(without, grouped={}, strays=frozenset())
     assert catalog == without
+
+
+def moving() -> Catalog:
+    table = replace(table_of(STRATEGIES[2]), layout=3, is_pinned=True)
+    layout = Layout((table,), ("a", "b", "a"), 2, is_bare=True)
+    task = Task(1, (table.key,), "SHARD BY …", layout, 60.0, 1.5, Stage.SWITCHING, kept=(Kept(0, 1, True),))
+    shadow = Shadow(1, (table.key,), (table,), 4, is_closed=True, switch=2)
+    return Catalog("4f1c", 1, 4).with_table(table).with_resharding(Resharding((task,), (shadow,), 3, 4, 1, 2))
+
+
+def test_tasks_and_shadows_survive_too() -> None:
+    back = catalog_from_json(json.loads(json.dumps(catalog_to_json(moving()))))
+    assert (back, back.resharding.closed) == (moving(), {("main", "t")})
+
+
+@pytest.mark.parametrize("wrong", [None, {}, [None]], ids=str)
+def test_a_task_with_a_value_of_the_wrong_type_is_refused(wrong: Any) -> None:
+    for path in places(catalog_to_json(moving())["resharding"], ("resharding",)):
+        inner = value = catalog_to_json(moving())
+        for step in path[:-1]:
+            inner = inner[step]
+        inner[path[-1]] = wrong
+        with pytest.raises(MalformedCatalogError):
+            catalog_from_json(value)
 
 
 @pytest.mark.parametrize("owner", [["main"], ["main", "t", "u"]])

@@ -32,6 +32,7 @@ from ....sql.statement import Statement
 from ....storage import interruption
 from ...context import Context
 from ...defining.declaring import with_declared
+from ...defining.sequences import with_owner_renamed
 from ..connections.sessions import GroupSessions, sessions_of
 from .alterations import check, renamed_column, renamed_table, undoing
 from .replacing import finish_replacement, renaming
@@ -171,7 +172,8 @@ def _conclude(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, chan
         version=gateway.catalog.version + 1,
     )
     after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)
-    gateway.catalogs.publish(gateway.catalog.without_grouped(one).with_grouped(after))
+    catalog = gateway.catalog.without_grouped(one).with_grouped(after)
+    gateway.catalogs.publish(with_owner_renamed(catalog, one.table, table))
     if table.key != one.table.key:
         gateway.views.hide_over_groups(one)
     gateway.views.show_over_groups([after])

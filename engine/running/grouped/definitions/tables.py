@@ -254,7 +254,14 @@ def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) 
         catalog = gateway.catalog
         for one in found:
             catalog = given_up(catalog, catalog.grouped.get(one.table.key, one))
+        # A table that has come from the home database may own some.
+        names = {one.table.key for one in found}
+        owned = [sequence for sequence in catalog.sequences if sequence.owner in names]
+        for sequence in owned:
+            catalog = catalog.without_sequence(sequence.schema, sequence.name)
         gateway.catalogs.publish(catalog)
+        for sequence in owned:
+            gateway.sequences.hide(sequence)
         for one in found:
             gateway.views.hide_over_groups(one)
         sweep(gateway, sessions)

@@ -89,6 +89,19 @@ def test_all_that_is_defined_goes_to_groups_and_comes_back(home):
         session.execute("ALTER TABLE s.t DROP more")
 
 
+def test_a_sequence_stays_with_its_owner(home):
+    session = filled(home)
+    for sql in (
+        "CREATE SEQUENCE ids",
+        "ALTER SEQUENCE ids OWNED BY t",
+        "ALTER TABLE t ON GROUPS (east)",
+        "ALTER TABLE t RENAME TO u",
+        "DROP TABLE u",
+    ):
+        session.execute(sql)
+    assert rows(session, "FROM duckdb_sequences()") == []
+
+
 def test_a_group_more_gets_its_share_and_no_other_row_moves(home, groups):
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
     files = groups["east"].catalog.table("main", "t").placements
