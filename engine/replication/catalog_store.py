@@ -13,7 +13,7 @@ from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore, encode
 from ..errors import OperationalError
 from .journal import Journal
-from .records import Kind, Record
+from .records import PROGRESS, Kind, Record
 
 
 class ClusterCatalogStore(CatalogStore):
@@ -23,6 +23,7 @@ class ClusterCatalogStore(CatalogStore):
         super().__init__(directory)
         self.position = 0
         self._journal = journal
+        self._kept: Catalog | None = None
 
     def load(self) -> Catalog:
         """As `CatalogStore.load`."""
@@ -32,7 +33,8 @@ class ClusterCatalogStore(CatalogStore):
 
     def save(self, catalog: Catalog) -> None:
         """Have a change committed, and keep it. Raises errors.Error; NotPrimaryError where it cannot be made."""
-        record = Record(Kind.CATALOG, data=encode(catalog))
+        is_progress = self._kept is not None and _without_tasks(self._kept) == _without_tasks(catalog)
+        record = Record(Kind.CATALOG, PROGRESS if is_progress else "", data=encode(catalog))
         index = self._journal.append(record)
         self._journal.wait(index)
         try:
@@ -51,4 +53,8 @@ class ClusterCatalogStore(CatalogStore):
     def keep(self, catalog: Catalog, index: int) -> None:
         """Keep a change that was committed at an index. Raises as `CatalogStore.save`."""
         super().save(replace(catalog, position=index))
-        self.position = index
+        self.position, self._kept = index, catalog
+
+
+def _without_tasks(catalog: Catalog) -> Catalog:
+    return replace(catalog, position=0, resharding=replace(catalog.resharding, tasks=(), epoch=0))

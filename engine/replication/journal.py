@@ -29,7 +29,7 @@ from ..raft.state import Reason, Refused, Settings
 from ..storage import interruption
 from .acknowledging import Acknowledging
 from .barriers import Barriers
-from .records import Change, Kind, Record, decode, encode, head_of
+from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of
 
 OUTCOME_S = 10.0
 """How long a session waits to learn what became of its commit."""
@@ -525,7 +525,7 @@ class Journal:
         ticket = self._tickets.get(entry.index)
         if kind is Kind.MARK:
             self._marks.add(entry.index)
-        elif kind is Kind.CATALOG:
+        elif kind is Kind.CATALOG and transaction != PROGRESS:
             self._catalogs.add(entry.index)
         found = tuple((data, before) for _, data, before in earlier)
         change = Change(entry.index, begins_at, entry.data, parts, found)

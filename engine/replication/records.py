@@ -25,6 +25,10 @@ from ..errors import LogDamagedError
 PART_BYTES = 1 << 19
 """Longer records are cut into parts, so that no entry keeps others waiting for long."""
 
+PROGRESS = "progress"
+"""What a CATALOG has for its transaction if it only tells how far tasks are. It defines nothing, so no query waits for
+it: one comes every second, and a replica that is behind would never know that it has all definitions."""
+
 _HEAD = struct.Struct("<BB")
 _SHARD = struct.Struct("<iQ")
 
