@@ -16,6 +16,7 @@ from duckraft.engine.raft.state import Reason, Refused
 from duckraft.engine.replication import journal, records, replica
 from duckraft.engine.replication.journal import NotPrimaryError
 from duckraft.engine.replication.records import Kind, Record
+from duckraft.engine.running.resharding.tasks import next_epoch
 
 from .in_process import ELECTION_S, Members, wait_for
 
@@ -240,6 +241,18 @@ def test_definitions_are_there_before_rows_that_came_later(tmp_path: Path) -> No
             assert not log.wait_defined(defined, 0.1)
         assert log.wait_defined(defined, 10)
         assert other.run("FROM later") == [(1, "a")]
+
+
+def test_the_progress_of_a_task_is_no_definition(tmp_path: Path) -> None:
+    with Members(tmp_path, count=2, shards=1) as members:
+        primary, other = members.primary(), members.running[2]
+        primary.run(TABLE)
+        other.caught_up()
+        with other.replica.gateway.transactions.stores[0].mutex:
+            primary.run("INSERT INTO t VALUES (1, 'a')")
+            next_epoch(primary.replica.gateway)
+            assert other.replica.journal.wait_defined(primary.replica.journal.position, 10)
+            assert other.replica.gateway.catalog.resharding.epoch == 0
 
 
 def test_a_record_that_was_refused_half_way_is_no_part_of_the_next_one(
