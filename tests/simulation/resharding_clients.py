@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from duckraft.engine.groups.steps import HOME
+from duckraft.engine.resharding.rules import KEYS_AT_ONCE
 
 from .resharding_faults import Bug
 from .resharding_sites import KEYS, Layout, Lock, Row, Site
@@ -91,7 +92,11 @@ class Client:
 
             return Statement(verb, Lock(family, None), layout.sites, is_wanted, row)
         # Keys that no row has are locked and noted like any other.
-        more = rng.choice((70, 120, 300, 1100)) if verb != "read" and rng.random() < self._habits.wide else 0
+        more = (
+            rng.choice((70, 120, 300, KEYS_AT_ONCE + 76))
+            if verb != "read" and rng.random() < self._habits.wide
+            else 0
+        )
         lock = Lock(family, frozenset((key, *range(KEYS, KEYS + more))))
         return Statement(
             verb,
