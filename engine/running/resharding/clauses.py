@@ -152,7 +152,7 @@ def _places(
         return (
             current.groups if set(groups) == set(current.groups) else parts.shared_out(current.groups, groups)
         )
-    return parts_in(gateway.catalog, strategy, groups)
+    return parts_in(strategy, groups, () if clause.is_placed else gateway.catalog.grouped.values())
 
 
 def _other(gateway: Gateway, clause: ShardClause) -> Table:

@@ -8,7 +8,7 @@ Leaves to others: groups that are made before anybody needs them (`duckraft.prox
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
@@ -26,7 +26,7 @@ from ....system_tables.grouped import groups_of
 from ...context import Context
 
 if TYPE_CHECKING:
-    from ....catalog.model import Catalog, GroupedTable
+    from ....catalog.model import GroupedTable
     from ....gateway.gateway import Gateway
     from ....sharding import Strategy
 
@@ -76,14 +76,12 @@ def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
     return _known(context, clause) if clause.groups else _of_nodes(context, clause)
 
 
-def parts_in(
-    catalog: Catalog, strategy: Strategy, groups: Sequence[str], beside: GroupedTable | None = None
-) -> tuple[str, ...]:
-    """The group of each part of a strategy: as a table has them that could be co-located, or else in turn.
+def parts_in(strategy: Strategy, groups: Sequence[str], others: Iterable[GroupedTable]) -> tuple[str, ...]:
+    """The group of each part of a strategy: as the first of others has them that could be co-located, or else in turn.
 
-    beside: the one that COLOCATE WITH names.
+    others: none where an ON clause has named the groups, whose order says which gets which part.
     """
-    for one in (*([] if beside is None else [beside]), *catalog.grouped.values()):
+    for one in others:
         if set(one.groups) == set(groups) and strategy.key and are_alike(one.table.strategy, strategy):
             return one.groups
     return tuple(groups[part % len(groups)] for part in range(strategy.shard_count))

@@ -149,7 +149,8 @@ def _create(context: Context, made: CreateTable, parameters: Parameters, *, is_p
     places = groups
     if strategy.kind != "reference":
         beside = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
-        places = parts_in(gateway.catalog, strategy, groups, beside)
+        others = () if is_pinned else gateway.catalog.grouped.values()
+        places = parts_in(strategy, groups, others if beside is None else [beside])
     columns = made.columns_sql if made.query is None else column_list(shape.columns, shape.collations)
     definition = f"{in_groups(written_out(gateway, columns, is_columns=True))} {_within(strategy, shards)}"
     return _build(context, GroupedTable(table, places), definition, made, parameters)
