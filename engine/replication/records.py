@@ -4,7 +4,7 @@
     COMMIT      for each shard that the transaction changed: number (4 bytes), length (8 bytes), operations
     OPERATIONS  shard (4 bytes), operations: what a transaction does before it commits, if that is much
     ABORT       nothing: the OPERATIONS of this transaction are of no use
-    CATALOG     a catalog as `catalog/store.py` writes it
+    CATALOG     a catalog as `catalog/store.py` writes it; its name is empty, or `PROGRESS`
     MARK        a place in the log at which nodes look at themselves, with a name in place of a transaction: nothing for
                 checksums of everything, or which shards are read for a query (`running/reading/marked.py`)
     PART        the next bytes of a record that is too long for one entry; its last part is an entry of its own kind

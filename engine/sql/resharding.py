@@ -154,6 +154,8 @@ class _Parser(ClauseParser):
         if verb is Verb.MOVE or (verb is Verb.SPLIT and self.current.upper == "TO"):
             self.expect("TO")
             position = self.current.start + 1
-            kind = "groups" if self.accept("GROUP") else "nodes"
-            self.accept("NODE")
-            self.fields["clause"] = ShardClause(position=position, **{kind: (self.identifier(),)})  # type: ignore[arg-type]
+            if self.accept("GROUP"):
+                self.fields["clause"] = ShardClause(groups=(self.identifier(),), position=position)
+            else:
+                self.accept("NODE")
+                self.fields["clause"] = ShardClause(nodes=(self.identifier(),), position=position)

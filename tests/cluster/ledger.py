@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import Node
+from tests.cluster.processes import PATIENCE_S, Node
 
 SESSIONS = 8
 COLUMNS = "(id BIGINT PRIMARY KEY, version INTEGER NOT NULL, payload VARCHAR)"
@@ -98,8 +98,12 @@ class Ledger:
             while not self._over.wait(self.pause_s):
                 is_new = chance.random() < 0.5
                 old = chance.randrange(number, self.rows, SESSIONS)
-                self._write(client, next(new) if is_new else old)
-                self._read(client, chance.choice([old, client.last]))
+                try:
+                    self._write(client, next(new) if is_new else old)
+                    self._read(client, chance.choice([old, client.last]))
+                except TimeoutError as error:
+                    self.wrong.append(str(error))
+                    return
 
     def _write(self, client: _Client, key: int) -> None:
         before, begun_s = self._version(key), time.monotonic()
@@ -164,8 +168,10 @@ class _Client:
         return done if self.run("COMMIT" if seen else "ROLLBACK", []) and seen else None
 
     def version(self, key: int) -> int | None:
+        ends_s = time.monotonic() + PATIENCE_S
         while (done := self.run("SELECT version FROM ledger WHERE id = ?", [key])) is None:
-            pass
+            if time.monotonic() > ends_s:
+                raise TimeoutError(f"no node has told the version of {key}")
         if len(done[1]) > 1:
             self._ledger.wrong.append(f"{key} is there {len(done[1])} times")
         return done[1][0][0] if done[1] else None

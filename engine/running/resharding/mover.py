@@ -22,6 +22,7 @@ from ...storage.arriving import arriving
 from ...storage.rows import unpacked
 from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
+from ..grouped.connections.asking import carry_out
 from . import layouts, switching, tasks
 from .site.copies import Piece
 from .site.shadows import changing_catalog
@@ -65,7 +66,7 @@ class Mover:
     def carry_out(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
         """Ask what rules ask, to their end. Raises errors.Error."""
         try:
-            return switching.carry_out(rules, self._ask)
+            return carry_out(rules, self._ask)
         finally:
             self._let_go()
 

@@ -27,13 +27,14 @@ if TYPE_CHECKING:
     from .sites import Sites
 
 
-def planned(sites: Sites, wanted: Layout, *, may_keep: bool) -> tuple[Plan, bool]:
+def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bool]:
     """The plan by which tables get a layout; and whether that is only a detour on the way. Raises errors.Error."""
     catalog = sites.context.gateway.catalog
     source = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     _check_keys(source, wanted)
     layouts.check_unlinked(sites.context.gateway, source)
     target = _beside_twin(catalog, wanted)
+    may_keep = not (reversible_s or wanted.is_bare)  # A shard that is kept has one side, and one definition.
     plan = planning.counted(sites, planning.described(sites, source, target), may_keep=may_keep)
     first, files = source.tables[0], target.tables[0].placements
     needed = {file for shard, file in enumerate(files) if all(one.new != shard for one in plan.kept)}
@@ -51,7 +52,7 @@ def prepare(sites: Sites, task: Task) -> None:
     """Take a task from PLANNING to COPYING. Raises errors.Error."""
     gateway = sites.context.gateway
     drop(sites, task)
-    plan, is_detour = planned(sites, task.wanted, may_keep=not (task.reversible_s or task.wanted.is_bare))
+    plan, is_detour = planned(sites, task.wanted, task.reversible_s)
     task = tasks.update(gateway, task, lambda now: replace(now, groups=plan.groups))
     sites.epoch = tasks.next_epoch(gateway)
     for site in (HOME, *plan.groups):

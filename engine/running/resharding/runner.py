@@ -77,9 +77,10 @@ class _Runner:
         self._number = number
         self._closing = closing
         self._failures = 0
-        node = (
-            "" if gateway.cluster is None else gateway.cluster.node
-        )  # Its statements are sent nowhere else.
+        """Attempts in a row that have ended with an error; `_faults`: those of them with one that may not pass."""
+        self._faults = 0
+        # As another node's, its statements are sent nowhere else.
+        node = "" if gateway.cluster is None else gateway.cluster.node
         self._session = cast("Any", gateway.open_session(Client(node=node, application="task")))
         self._sites = Sites(self._session.context, self._session.execute, number)
 
@@ -92,19 +93,23 @@ class _Runner:
             while (task := self._task()) is not None:
                 try:
                     self._take_on(task)
-                    self._failures = 0
+                    self._failures = self._faults = 0
                 except tasks.SteeredError:
                     continue
-                except Exception as error:
-                    failure = error if isinstance(error, Error) else InternalError(repr(error))
-                    if self._task() is not None:
-                        tasks.log.info(
-                            "task %d: %s", task.number, failure.message, exc_info=failure is not error
-                        )
-                        with suppress(Error):
-                            self._after(failure)
-                        self._closing.wait(min(0.05 * 2**self._failures, 2.0))
-                        self._failures = min(self._failures + 1, 2 * _TRIES)
+                except Error as error:
+                    self._recover(error)
+                except Exception as error:  # A fault of ours must end the task, not leave its fences.
+                    tasks.log.exception("task %d", task.number)
+                    self._recover(InternalError(repr(error)))
+
+    def _recover(self, error: Error) -> None:
+        """Note what has ended an attempt, and wait before the next."""
+        if self._task() is not None:
+            tasks.log.info("task %d: %s", self._number, error.message)
+            with suppress(Error):
+                self._after(error)
+            self._closing.wait(min(0.05 * 2**self._failures, 2.0))
+            self._failures = min(self._failures + 1, 2 * _TRIES)
 
     def _task(self) -> Task | None:
         """It as it is now; None if this thread has nothing to do for it any more."""
@@ -124,7 +129,7 @@ class _Runner:
                 preparing.drop(self._sites, task)
                 tasks.update(self._gateway, task, _cleaned)
             case Stage.REVERSIBLE if _has_expired(task):
-                tasks.update(self._gateway, task, lambda now: _unless_reversing(now, Stage.CLEANING))
+                tasks.update(self._gateway, task, _expired)
             case _:
                 self._attempt(task)
 
@@ -153,15 +158,14 @@ class _Runner:
         if task.stage is Stage.COPYING:
             mover.fill()
         elif is_back:
-            self._idle(
-                mover, _FOLLOW_S
-            )  # A program that has opened the database for one statement is gone by then.
+            # A program that has opened the database for one statement is gone by then.
+            self._idle(mover, _FOLLOW_S)
         mover.carry_out(rules.catch_up(mover.move))
         while is_back and not self._idle(mover, _FOLLOW_S):
             switching.check_definitions(sites, task, plan)
             with mover.throttled():
                 mover.carry_out(rules.follow(mover.move))
-            self._failures = 0
+            self._failures = self._faults = 0
         mover.carry_out(rules.switch(mover.move))
 
     def _idle(self, mover: Mover, duration_s: float) -> bool:
@@ -191,8 +195,11 @@ class _Runner:
         if task is None:
             return
         trouble = Trouble(error.message, error.sqlstate, error.hint or "")
-        is_certain = isinstance(error, NoShardError) or error.sqlstate in (NoShardError.sqlstate, "0A000")
-        will_pass = error.sqlstate.startswith(_PASSING) or (self._failures < _TRIES and not is_certain)
+        is_certain = error.sqlstate in (NoShardError.sqlstate, "0A000")
+        will_pass = error.sqlstate.startswith(_PASSING)
+        if not will_pass:
+            self._faults += 1
+            will_pass = self._faults <= _TRIES and not is_certain
         changes: dict[str, Any] = {"trouble": Trouble(error.message)}
         if task.stage in UNDECIDED and is_outdated(error):
             changes = {"stage": Stage.PLANNING}
@@ -215,8 +222,8 @@ def _has_expired(task: Task) -> bool:
     return is_waiting and time.time() > task.switched_at + task.reversible_s
 
 
-def _unless_reversing(task: Task, stage: Stage) -> Task:
-    return task if task.is_reversing else replace(task, stage=stage)
+def _expired(task: Task) -> Task:
+    return task if task.is_reversing else replace(task, stage=Stage.CLEANING)
 
 
 def _cleaned(task: Task) -> Task:

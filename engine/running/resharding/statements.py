@@ -84,9 +84,7 @@ def _enter(context: Context, request: Request) -> list[Row]:
         current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
         reversible_s = _reversible_s(request, current, wanted)
         if request.is_check:
-            progress = preparing.planned(sites, wanted, may_keep=not (reversible_s or wanted.is_bare))[
-                0
-            ].progress
+            progress = preparing.planned(sites, wanted, reversible_s)[0].progress
             rows.append(
                 _told(
                     None,

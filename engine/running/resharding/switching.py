@@ -7,7 +7,6 @@ Leaves to others: when it may be decided (`resharding/rules.py`), what a site do
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -18,6 +17,7 @@ from ...errors import Error, InternalError
 from ...groups.steps import HOME
 from ...resharding import rules, steps
 from ...types import quote_identifier
+from ..grouped.connections.asking import carry_out
 from ..grouped.connections.sessions import sessions_of
 from ..grouped.definitions.showing import made_by
 from . import layouts, planning, tasks
@@ -28,22 +28,6 @@ from .site.routes import outdated
 if TYPE_CHECKING:
     from .planning import Plan
     from .sites import Sites
-
-
-def carry_out(wanted: steps.Steps[steps.Answered], asking: Callable[[steps.Ask], object]) -> steps.Answered:
-    """Ask what rules ask, to their end. Raises errors.Error."""
-    try:
-        ask = next(wanted)
-        while True:
-            try:
-                answer = asking(ask)
-            except Error as error:
-                ask = wanted.throw(error)
-            else:
-                ask = wanted.send(answer)
-    except StopIteration as end:
-        answered: steps.Answered = end.value
-        return answered
 
 
 def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:

@@ -10,8 +10,9 @@ Leaves to others: the rules (`groups`), keeping what is prepared (`transactions/
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
+from typing import Any, TypeVar
 
 from ....errors import Error, IntegrityError, OperationalError
 from ....groups.steps import (
@@ -26,13 +27,14 @@ from ....groups.steps import (
     Prepare,
     Refuse,
     RollBack,
-    Steps,
     Vote,
 )
 from ....sql.transaction import HOLD_MS_MAX
 from ....storage import interruption
 from ....types import quote_string
 from .sessions import GroupSessions
+
+Asked = TypeVar("Asked")
 
 DECISIONS = (
     "CREATE TABLE IF NOT EXISTS group_decisions"
@@ -44,7 +46,7 @@ HOLD_MS = 500
 with too much to do, later attempts ask for more."""
 
 
-def carry_out(steps: Steps[Answered], asking: Callable[[Ask], object]) -> Answered:
+def carry_out(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
     """Ask what these steps ask, to their end. asking: `ask`, or what adds to it. Raises errors.Error."""
     try:
         wanted = next(steps)

@@ -458,6 +458,23 @@ def test_it_can_be_reversed_when_the_database_is_opened_again(tmp_path):
         assert (len(rows(session)), database.sharding.table("t").strategy) == (999, "hash")
 
 
+@pytest.mark.parametrize(
+    ("sqlstates", "expected"), [(["57P03"] * 7 + ["23505"], "done"), (["XX000"] * 7, "failed")]
+)
+def test_only_errors_that_do_not_pass_count_against_a_task(database, monkeypatch, sqlstates, expected):
+    session, ask, left = filled(database), Sites.ask, list(sqlstates)
+
+    def asking(sites, site, name, *arguments):
+        if name == "take" and left:
+            raise OperationalError("planted", sqlstate=left.pop(0))
+        return ask(sites, site, name, *arguments)
+
+    monkeypatch.setattr(Sites, "ask", asking)
+    session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
+    until(lambda: state(session) in ("done", "failed"))
+    assert state(session) == expected
+
+
 def test_nobody_writes_while_nobody_knows_whether_it_is_decided(database, monkeypatch):
     session, decide, closed = filled(database), switching.decide, []
 
