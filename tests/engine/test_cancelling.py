@@ -151,6 +151,8 @@ def test_a_cancel_between_two_fetches_ends_the_rows(session: Session) -> None:
 def test_a_cancel_spares_results_that_were_set_aside(session: Session) -> None:
     first = session.execute("FROM range(1000000)")
     first.fetchone()
+    # Before any cancel: one that comes while rows are read ahead ends them, since they might never come.
+    assert rows(session, "SELECT 42") == [(42,)]
     with cancelling(session.cancel):
         assert error_of(session, _ENDLESS).sqlstate == "57014"
     assert len(first.fetchall()) == 999_999
