@@ -66,9 +66,10 @@ class ClientOptions:
 
 def prepare_process(options: ClientOptions) -> None:
     """Have this process keep little memory, and as many files open as its clients need. Before a database is opened."""
-    from .memory import keep_little_memory
+    from .memory import keep_little_memory, spare_modules
 
     keep_little_memory()
+    spare_modules()
     # Arrow's own allocator keeps some 5 MB for each thread that ever made rows of a batch; that of the system does not.
     os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")
     # As many as have a session may be there beside them, and log in or want to cancel.

@@ -1,4 +1,4 @@
-"""Memory that was freed goes back to the system."""
+"""Memory that was freed goes back to the system, and looking for more stops nobody for long."""
 
 from __future__ import annotations
 
@@ -45,3 +45,31 @@ def test_threads_that_have_freed_much_keep_little() -> None:
         command = [sys.executable, "-c", _WORK.format(limited=limited)]
         left[limited] = int(subprocess.run(command, capture_output=True, check=True, text=True).stdout)
     assert left[True] < 30 < left[False]
+
+
+_COLLECTING = """
+import gc, weakref
+from duckraft.proxy.memory import spare_modules
+
+class Cycle:
+    def __init__(self):
+        self.itself = self
+
+spare_modules()
+gc.collect()
+import pyarrow, sqlglot
+gc.collect()
+cycle = Cycle()
+left = weakref.ref(cycle)
+gc.collect()
+del cycle
+gc.collect()
+print(len(gc.get_objects()), gc.get_freeze_count(), int(left() is None))
+"""
+
+
+def test_collections_spare_modules_that_come_late_and_still_find_garbage() -> None:
+    told = subprocess.run([sys.executable, "-c", _COLLECTING], capture_output=True, check=True, text=True)
+    looked_at, spared, is_collected = map(int, told.stdout.split())
+    assert looked_at < spared / 100
+    assert is_collected
