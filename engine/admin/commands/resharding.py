@@ -58,9 +58,10 @@ def _steering(verb: str, help_text: str) -> Command:
 COMMANDS = (
     _altering(
         "SHARD BY",
-        "{SHARD BY … | SHARDS n | REFERENCE | COLOCATE WITH other | ON …} [CASCADE] [REVERSIBLE FOR 'time']",
+        "{SHARD BY … | SHARDS n | REFERENCE | COLOCATE WITH other | ON …} [AS NEW] [CASCADE] [REVERSIBLE FOR 'time']",
         "Give a table another key, strategy, number of shards or other groups while it is in use; the clauses are those"
-        " of `CREATE TABLE`. `CASCADE` takes co-located tables along. `CHECK` only tells rows, bytes and time.",
+        " of `CREATE TABLE`. `AS NEW` keeps columns and rows only, `CASCADE` takes co-located tables along. `CHECK`"
+        " only tells rows, bytes and time.",
         "ALTER TABLE to_alter SHARD BY CONSISTENT HASH (k) SHARDS 2 REVERSIBLE FOR '0'",
         _BY_RANGE.format("to_alter"),
     ),

@@ -1,21 +1,25 @@
 """`CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` is a task, too, so that nobody waits while its rows are copied.
 
 Promises: the table is what the statement has always made of it: columns and rows, without keys, defaults or indexes.
+It ends by `statement_timeout` and `lock_timeout`, with the table as it was.
 Leaves to others: any other CREATE TABLE, and this one where a task could not do it (`defining/tables.py`).
 """
 
 from __future__ import annotations
 
+import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from ...errors import Error, Notice, QueryCanceledError
+from ...catalog.resharding import UNDECIDED
+from ...errors import Error, LockTimeoutError, Notice, QueryCanceledError
 from ...sql.clauses import CreateTable, parse_create_table
 from ...sql.lexer import significant
 from ...sql.names import name_at
 from ...storage import interruption
 from ...types import quote_identifier
 from ..defining.tables import created
+from .tasks import HELD_UP
 
 if TYPE_CHECKING:
     from ...results.result import Result
@@ -24,6 +28,7 @@ if TYPE_CHECKING:
 
 _REFUSED = ("0A", "22", "42")
 """Classes of errors that come before there is a task."""
+_LOOK_S = 0.02
 
 
 def replace_online(context: Context, statement: Statement) -> Result | None:
@@ -73,6 +78,7 @@ def _copies_itself(context: Context, create: CreateTable) -> bool:
 def _rows_of(context: Context, task: int) -> int:
     """How many rows a task has copied, once it has switched. It ends with the statement that is cancelled."""
     try:
+        _heed_lock_timeout(context, task)
         rows: int = context.run(f"WAIT FOR TASK {task}").fetchall()[0][3]
     except QueryCanceledError as error:
         interruption.renew()
@@ -81,3 +87,31 @@ def _rows_of(context: Context, task: int) -> int:
             error.hint = None
         raise
     return rows
+
+
+def _heed_lock_timeout(context: Context, number: int) -> None:
+    """Return when a task is decided, or at once without a timeout. Raises LockTimeoutError; it is cancelled then."""
+    timeout_s, free_at = context.connections.transactions.lock_timeout_s, time.monotonic()
+    while timeout_s is not None:
+        known = context.gateway.catalog.resharding
+        task = known.task(number)
+        if task is None and any(other.number > number for other in known.tasks):
+            return
+        if task is not None and task.stage not in UNDECIDED:
+            return
+        if task is None or not task.trouble.message.startswith(HELD_UP):  # This node may be behind.
+            free_at = time.monotonic()
+        elif time.monotonic() > free_at + timeout_s:
+            try:
+                context.run(f"CANCEL TASK {number} NOWAIT").close()
+            except Error as error:
+                if error.sqlstate != "55000":
+                    raise
+                return  # It has switched after all.
+            raise LockTimeoutError(
+                "canceling statement due to lock timeout",
+                detail=f"Task {number} is cancelled: {task.trouble.message}",
+                hint="Send it again, or SET lock_timeout to a longer time.",
+            )
+        interruption.go_on()
+        time.sleep(_LOOK_S)

@@ -1,7 +1,7 @@
 """The threads that see tasks through, one for each, in the process that is the primary of the home database.
 
 All that a task must remember is in the catalog, so whoever is the primary next goes on with it. One task copies at a
-time, the oldest first.
+time, the oldest first; but CREATE OR REPLACE waits for no other table, as with any other query.
 Promises: a task ends, unless a group that it needs stays away or somebody pauses it. An error that will not pass ends
 it with its tables as they were.
 Leaves to others: each stage (`preparing.py`, `mover.py`, `switching.py`).
@@ -137,7 +137,7 @@ class _Runner:
         return any(
             other.number < task.number
             and (
-                (other.stage in UNDECIDED and not other.is_paused)
+                (other.stage in UNDECIDED and not other.is_paused and not task.wanted.is_bare)
                 or not set(other.names).isdisjoint(task.names)
             )
             for other in self._gateway.catalog.resharding.unfinished

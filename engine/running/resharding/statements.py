@@ -82,7 +82,7 @@ def _enter(context: Context, request: Request) -> list[Row]:
     sites = Sites(context, context.run, 0)
     for wanted in _wanted(sites, request):
         current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
-        reversible_s = _reversible_s(request, current, wanted)
+        reversible_s = _reversible_s(sites, request, current, wanted)
         if request.is_check:
             progress = preparing.planned(sites, wanted, reversible_s)[0].progress
             rows.append(
@@ -174,7 +174,7 @@ def _find(context: Context, request: Request) -> TableKey | None:
     return None if table is None else table.key
 
 
-def _reversible_s(request: Request, current: Layout, wanted: Layout) -> float:
+def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layout) -> float:
     """Raises NotSupportedError if a way back is asked for that cannot be kept."""
     if wanted.is_bare:
         return 0.0
@@ -186,7 +186,15 @@ def _reversible_s(request: Request, current: Layout, wanted: Layout) -> float:
             )
         return 0.0
     usual_ms = 0 if layouts.has_same_key(current, wanted) else REVERSIBLE_MS
-    return (usual_ms if request.reversible_ms is None else request.reversible_ms) / 1000
+    asked_ms = usual_ms if request.reversible_ms is None else request.reversible_ms
+    if asked_ms and current.groups and not planning.described(sites, current, wanted).is_uniform:
+        why = f'the old side of "{current.tables[0].name}" cannot be kept: its groups differ in their numbers of shards'
+        hint = "ALTER TABLE … SHARDS n gives all groups as many."
+        if request.reversible_ms:
+            raise NotSupportedError(why, hint=hint)
+        sites.context.notices.append(Notice(why, hint=hint))
+        return 0.0
+    return asked_ms / 1000
 
 
 def _tell_left_behind(context: Context, wanted: Layout) -> None:

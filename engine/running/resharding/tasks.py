@@ -21,6 +21,9 @@ from .site.shadows import amend
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
+HELD_UP = "the switch waits for a transaction"
+"""How the trouble of a task begins whose fences were in vain."""
+
 log = logging.getLogger("duckraft.tasks")
 
 

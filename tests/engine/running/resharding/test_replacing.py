@@ -64,3 +64,29 @@ def test_one_that_is_cancelled_leaves_the_table(database, monkeypatch):
     other = database.session()
     until(lambda: state(other) == "cancelled")
     assert database.sharding.table("t").primary_key == ("id",)
+
+
+def test_one_that_a_transaction_holds_up_ends_by_lock_timeout(database):
+    session, holder = filled(database), database.session()
+    holder.execute("BEGIN")
+    holder.execute("UPDATE t SET v = -1 WHERE id = 1")
+    session.execute("SET lock_timeout = '50ms'")
+    sql = "CREATE OR REPLACE TABLE t SHARD BY HASH (v) AS FROM t"
+    assert refused(session, sql).sqlstate == "55P03"
+    holder.execute("COMMIT")
+    until(lambda: state(session) == "cancelled")
+    assert database.sharding.table("t").primary_key == ("id",)
+    assert session.execute(sql).tag == "SELECT 1000"
+
+
+def test_it_waits_for_no_task_of_another_table(database, monkeypatch):
+    session = filled(database)
+    filled(database, name="u")
+    with held_before(monkeypatch, "fill") as reach:
+        session.execute("ALTER TABLE u SHARDS 3 NOWAIT")
+        reach()
+        assert session.execute("CREATE OR REPLACE TABLE t SHARD BY HASH (v) AS FROM t").tag == "SELECT 1000"
+        assert state(session) == "copying"
+    session.execute("WAIT FOR TASK 1")
+    assert rows(session) == rows(session, "FROM u ORDER BY ALL")
+    check_placed(database, "u")

@@ -6,8 +6,10 @@ import itertools
 
 import pytest
 
+from duckraft.engine.database import Database
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.resharding import planning
+from tests.engine.running.grouped.in_process import InProcess
 from tests.engine.running.resharding.support import (
     RANGES,
     check_placed,
@@ -301,3 +303,16 @@ def test_owners_change_their_tables_and_operators_all(database):
     assert refused(bob, "REVERSE TASK 2").sqlstate == "42501"
     ann.execute("REVERSE TASK 2")
     assert state(session, 2) == "reversed"
+
+
+def test_groups_that_differ_in_their_shards_say_that_they_keep_no_old_side(home, groups):
+    groups["west"].close()
+    groups["west"] = Database.open(None, shards=3)
+    home.gateway.groups = InProcess(groups)
+    session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
+    assert refused(session, "ALTER TABLE t SHARDS 4 REVERSIBLE FOR '1h'").sqlstate == "0A000"
+    session.execute("ALTER TABLE t SHARD BY CONSISTENT HASH (id) SHARDS 2")
+    assert "cannot be kept" in session.take_notices()[0].message
+    assert state(session) == "done"
+    session.execute("ALTER TABLE t SHARD BY HASH (id)")
+    assert state(session, 2) == "reversible"
