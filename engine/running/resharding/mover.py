@@ -1,7 +1,7 @@
 """Carries out what the rules of a move ask, for one attempt of a task; and fills the shadows before they are compared.
 
-Promises: while clients are at work on any of the sites, the copy rests so that it takes `SHARE` of a processor. It
-never rests, and heeds nobody, behind a fence.
+Promises: while clients are at work and the machine of a site has little room, the copy rests so that it takes `SHARE`
+of a processor. It never rests, and heeds nobody, behind a fence.
 Leaves to others: the rules (`resharding/rules.py`), the attempts (`runner.py`), the decision (`switching.py`).
 """
 
@@ -24,6 +24,7 @@ from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
 from ..grouped.connections.asking import carry_out
 from . import layouts, switching, tasks
+from .site import keys
 from .site.copies import Piece
 from .site.shadows import changing_catalog
 
@@ -84,7 +85,7 @@ class Mover:
         rows_before = progress.rows_done
         while progress.part < len(parts):
             with self.throttled():
-                progress = self._fill_piece(*parts[progress.part], progress)
+                progress = self._fill_piece(parts[progress.part :], progress)
             if (now := time.monotonic()) > saved_at + _SAVE_S:
                 rate = (progress.rows_done - rows_before) / (now - begun_at)
                 self.change(progress=replace(progress, rows_per_s=rate), trouble=Trouble())
@@ -98,22 +99,23 @@ class Mover:
         begun_at, worked_s = time.monotonic(), self._sites.worked_s
         yield
         due_at = begun_at + (self._sites.worked_s - worked_s) / SHARE
-        self._rest(due_at - time.monotonic() if self._sites.has_clients_at_work else 0.0)
+        self._rest(due_at - time.monotonic() if self._sites.are_needed else 0.0)
 
     def change(self, **fields: Any) -> None:
         """Have the catalog say something else of the task. Raises errors.Error."""
         self.task = tasks.update(self._gateway, self.task, lambda task: replace(task, **fields))
 
-    def _fill_piece(self, site: str, leg: int, shard: int, progress: Progress) -> Progress:
-        rows = self.move.piece_rows
-        end, pieces = self._sites.ask(site, "fill", leg, shard, progress.row, progress.end, rows)
+    def _fill_piece(self, parts: Sequence[tuple[str, int, int]], progress: Progress) -> Progress:
+        """parts: (site, leg, shard) of those that are left."""
+        site, leg, _ = parts[0]
+        shards = [shard for *where, shard in parts if where == [site, leg]]
+        at = (progress.part, progress.row, progress.end)
+        (part, row, end), pieces = self._sites.ask(site, "fill", leg, shards, at, self.move.piece_rows)
         for target in self.move.targets:
             if mine := self._for(target, pieces):
                 self._sites.ask(target, "add", mine)
         done = progress.rows_done + sum(Piece(*piece).rows for piece in pieces)
-        if progress.row + rows < end:
-            return replace(progress, rows_done=done, row=progress.row + rows, end=end)
-        return replace(progress, rows_done=done, part=progress.part + 1, row=0, end=-1)
+        return replace(progress, rows_done=done, part=part, row=row, end=end)
 
     def _for(self, site: str, pieces: Sequence[Any]) -> list[tuple[Any, ...]]:
         """Those that are for a site, each with the number of its shard there as its cell."""
@@ -124,6 +126,15 @@ class Mover:
         mine = (piece for piece in map(Piece._make, pieces) if first <= piece.cell < first + shards)
         return [tuple(piece._replace(cell=piece.cell - first)) for piece in mine]
 
+    def _of(self, site: str, scope: steps.Scope) -> steps.Scope:
+        """A scope with only those keys that a source can have: one that has none need not be asked behind a fence."""
+        if site == HOME or scope.keys is None:
+            return scope
+        source = self._plan.source
+        table = source.tables[self._plan.families[scope.family][0]]
+        parts = {part for part, group in enumerate(source.groups) if group == site}
+        return replace(scope, keys=keys.in_shards(table, scope.keys, parts))
+
     def _ask(self, wanted: steps.Ask) -> object:
         ask = self._sites.ask
         if self._fence is None and not isinstance(wanted, steps.Claim | steps.Unfence):
@@ -133,11 +144,12 @@ class Mover:
                 ask(site, "claim", self._plan.route(site).packed())
             case steps.Take(site):
                 taken = ask(site, "take").items()
-                return {family: None if keys is None else frozenset(keys) for family, keys in taken}
+                return {family: None if some is None else frozenset(some) for family, some in taken}
             case steps.Compare(scope, bits):
                 return self._compare(scope, bits)
             case steps.Read(site, scope, most_rows):
-                return ask(site, "read", _plain(scope), most_rows)
+                own = self._of(site, scope)
+                return [] if own.keys == () else ask(site, "read", _plain(own), most_rows)
             case steps.Write(site, scope, pieces):
                 ask(site, "write", _plain(scope), self._for(site, pieces))
             case steps.Fence(site):
@@ -167,7 +179,7 @@ class Mover:
                 self._sites.ask(HOME, "unfence")
             if self._rounds % _PATIENT_ROUNDS == 3:
                 where = "" if site == HOME else f' in group "{site}"'
-                self.change(trouble=Trouble(f"the switch waits for a transaction{where}: {in_the_way}"))
+                self.change(trouble=Trouble(f"{tasks.HELD_UP}{where}: {in_the_way}"))
         return not in_the_way
 
     def _fence_home(self, timeout_s: float) -> str:

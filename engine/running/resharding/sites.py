@@ -21,7 +21,9 @@ if TYPE_CHECKING:
     from ...types import Parameters
     from ..context import Context
 
-_AT_WORK_S = 2.0
+_LATELY_S = 2.0
+_ROOM_SHARE = 0.25
+"""With less of its processors idle, a machine has statements wait for them."""
 
 
 class Sites:
@@ -38,12 +40,13 @@ class Sites:
         self.checked_version = -1
         self._execute = execute
         self._at_work_until = 0.0
+        self._crowded_until: dict[str, float] = {}
         self._elsewhere_s = 0.0
 
     @property
-    def has_clients_at_work(self) -> bool:
-        """Whether one of them has said so lately."""
-        return time.monotonic() < self._at_work_until
+    def are_needed(self) -> bool:
+        """Whether one of them has lately said that clients are at work, and one that its machine has little room."""
+        return time.monotonic() < min(self._at_work_until, max(self._crowded_until.values(), default=0.0))
 
     @property
     def worked_s(self) -> float:
@@ -56,10 +59,12 @@ class Sites:
             return getattr(Site(self.context, 0, 0), name)(*arguments)
         request = [packed((name, self.task, self.epoch, *arguments))]
         ((told,),) = self.execute(site, STEP, request).fetchall()
-        answer, worked_s, is_at_work = read_value(told, 0)[0]
+        answer, worked_s, is_at_work, idle_share = read_value(told, 0)[0]
         self._elsewhere_s += 0.0 if site == HOME else worked_s
+        until = time.monotonic() + _LATELY_S
         if is_at_work:
-            self._at_work_until = time.monotonic() + _AT_WORK_S
+            self._at_work_until = until
+        self._crowded_until[site] = until if idle_share < _ROOM_SHARE else 0.0
         return answer
 
     def execute(self, site: str, sql: str, parameters: Parameters = None) -> Result:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.gateway import memory_room
+from duckraft.engine.gateway import control_groups, memory_room
 from duckraft.engine.gateway.memory_room import free_share
 
 _MACHINE = "MemTotal: 1000 kB\nMemFree: 5 kB\nMemAvailable: 500 kB\n"
@@ -50,7 +50,8 @@ def test_the_limit_of_the_container_counts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, membership: str, files: dict[str, str], share: float
 ) -> None:
     monkeypatch.setattr(memory_room, "_PROC", tmp_path / "proc")
-    monkeypatch.setattr(memory_room, "_GROUPS", tmp_path / "groups")
+    monkeypatch.setattr(control_groups, "_MEMBERSHIP", tmp_path / "proc/self/cgroup")
+    monkeypatch.setattr(control_groups, "_GROUPS", tmp_path / "groups")
     written = {"proc/meminfo": _MACHINE, "proc/self/cgroup": membership}
     for name, text in {**written, **{f"groups/{name}": text for name, text in files.items()}}.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)

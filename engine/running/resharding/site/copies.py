@@ -44,6 +44,16 @@ class Piece(NamedTuple):
     data: bytes
 
 
+class Cursor(NamedTuple):
+    """Where a copy goes on. part: counts the shards that are done. row: the number of the next one in its shard. end:
+    that at which the rows end that it had at first; -1 if it has not been looked at.
+    """
+
+    part: int
+    row: int
+    end: int
+
+
 class Copies:
     """For one request. live, shadows: by leg; none if they are elsewhere. files: by shard of the shadows, the file of
     each that is not kept. check: raises unless these are still so.
@@ -65,24 +75,32 @@ class Copies:
         self._files = files
         self._check = check
 
-    def fill(self, number: int, shard: int, row: int, end: int, rows: int) -> tuple[int, list[Piece]]:
-        """The rows of one shard from a number on; in front, the number at which those end that were there at first.
+    def fill(self, number: int, shards: Sequence[int], at: Cursor, rows: int) -> tuple[Cursor, list[Piece]]:
+        """Some rows of shards, from a place in the first on, and where the next ones begin.
 
-        end: that number, or -1 if it is not known yet. A checkpoint may give rows other numbers: some are missed then.
+        Small shards go together: what a piece costs is mostly by the files that it is for. A checkpoint may give rows
+        other numbers: some are missed then.
         """
-        leg, name = self._route.legs[number], shard_table(self._live[number], shard)
+        leg, (part, row, end) = self._route.legs[number], at
         has_numbers = all(column.name.lower() != "rowid" for column in leg.table.columns)
+        counted = "coalesce(system.main.max(rowid) + 1, 0)" if has_numbers else "count(*)"
+        sources = []
         with self._reading() as connection:
-            if end < 0:
-                counted = "coalesce(system.main.max(rowid) + 1, 0)" if has_numbers else "count(*)"
-                end = duck.rows(connection, f"SELECT {counted} FROM {name}")[0][0]
-            last = min(row + rows, end)
-            source, where = name, f"rowid >= {row} AND rowid < {last}"
-            if not has_numbers:
-                source, where = f"(FROM {name} LIMIT {last - row} OFFSET {row})", "true"
-            return end, self._pieces(
-                connection, number, self._travelling(leg, [(shard, source, where)], "true")
-            )
+            for shard in shards:
+                name = shard_table(self._live[number], shard)
+                if end < 0:
+                    end = duck.rows(connection, f"SELECT {counted} FROM {name}")[0][0]
+                last = min(row + rows, end)
+                if has_numbers:
+                    sources.append((shard, name, f"rowid >= {row} AND rowid < {last}"))
+                else:
+                    sources.append((shard, f"(FROM {name} LIMIT {last - row} OFFSET {row})", "true"))
+                rows -= last - row
+                part, row, end = (part, last, end) if last < end else (part + 1, 0, -1)
+                if not rows:
+                    break
+            pieces = self._pieces(connection, number, self._travelling(leg, sources, "true"))
+        return Cursor(part, row, end), pieces
 
     def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
         """As `steps.Read`."""

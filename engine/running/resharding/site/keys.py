@@ -56,6 +56,16 @@ def by_shard(table: Table, keys: Collection[Hashable], strategy: Strategy) -> di
     return {shard: _condition(table, some, _firsts(some)) for shard, some in literals.items()}
 
 
+def in_shards(table: Table, keys: Collection[Hashable], shards: Collection[int]) -> tuple[Hashable, ...]:
+    """Those that the table has in these shards, if at all."""
+    found = []
+    for key, values in zip(keys, _values(table, keys), strict=True):
+        with suppress(NoShardError):
+            if table.strategy.shard_of(values) in shards:
+                found.append(key)
+    return tuple(found)
+
+
 def _values(table: Table, keys: Collection[Hashable]) -> list[Sequence[Value]]:
     types = types_of(table.strategy.key)
     return [

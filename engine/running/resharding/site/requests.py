@@ -1,7 +1,8 @@
 """What a task asks of a database, and whether it may: `RESHARD STEP ?`, whose parameter and answer are packed values.
 
     asked       name of a method of `Site`, task, epoch, its arguments…
-    answered    what it gives, the seconds of processor time that it has taken, whether clients are at work
+    answered    what it gives, the seconds of processor time that it has taken, whether clients are at work, the
+                share of its processors that is idle
 
 Promises: as `resharding/steps.py` says of sites. The requests of one task are served one at a time.
 Leaves to others: sending them (`sites.py`), rows (`copies.py`), files and the catalog (`shadows.py`).
@@ -21,6 +22,7 @@ from ....catalog.codec import table_from_json
 from ....catalog.resharding import Shadow, TableKey
 from ....errors import IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
 from ....gateway.access_control import EMBEDDED
+from ....gateway.processor_room import ProcessorRoom
 from ....resharding.steps import Scope
 from ....results.result import Result
 from ....shards.names import shard_table
@@ -31,7 +33,7 @@ from ....transactions.transactions import CATALOG
 from ....types import Column, Parameters
 from . import shadows
 from .blueprints import Blueprint, blueprint_of
-from .copies import Copies, Piece
+from .copies import Copies, Cursor, Piece
 from .keys import can_be_named
 from .routes import Route, outdated
 
@@ -44,6 +46,7 @@ if TYPE_CHECKING:
 STEP = "RESHARD STEP ?"
 _AT_WORK_S = 1.0
 """A client whose last statement is younger counts as being at work."""
+_PROCESSORS = ProcessorRoom()
 _FOR_CLIENTS = ("describe", "count")
 """What a node asks a group in the name of a client, to find out what a statement means."""
 _ABOUT_ROWS = re.compile(
@@ -89,7 +92,8 @@ def serve(context: Context, parameters: Parameters) -> Result:
     site, begun_s = Site(context, task, epoch), time.thread_time()
     with context.gateway.shared(Claims).turns.setdefault(task, threading.RLock()):
         answer = getattr(site, name)(*arguments)
-    rows = [(packed((answer, time.thread_time() - begun_s, _has_clients_at_work(gateway))),)]
+    load = _has_clients_at_work(gateway), _PROCESSORS.idle_share()
+    rows = [(packed((answer, time.thread_time() - begun_s, *load)),)]
     return Result((Column("answer", "BLOB"),), "RESHARD", rows=rows, rowcount=1)
 
 
@@ -199,10 +203,12 @@ class Site:
             for family, keys in claim.watch.take().items()
         }
 
-    def fill(self, leg: int, shard: int, row: int, end: int, rows: int) -> tuple[int, list[tuple[Any, ...]]]:
+    def fill(
+        self, leg: int, shards: Sequence[int], at: tuple[int, int, int], rows: int
+    ) -> tuple[tuple[int, ...], list[tuple[Any, ...]]]:
         """As `Copies.fill`."""
-        end, pieces = self._copies().fill(leg, shard, row, end, rows)
-        return end, list(map(tuple, pieces))
+        following, pieces = self._copies().fill(leg, shards, Cursor(*at), rows)
+        return tuple(following), list(map(tuple, pieces))
 
     def add(self, pieces: Sequence[tuple[Any, ...]]) -> None:
         """Write what `fill` has given, unless some of it is there already: comparing finds what is missing then."""

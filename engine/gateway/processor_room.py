@@ -1,0 +1,73 @@
+"""How much of the processors was idle lately: of those that this process may run on, and of its container's quota.
+
+Promises: nothing is measured but when somebody asks. What is not known counts as used.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+
+from .control_groups import control_groups, numbers_in
+
+_WINDOW_S, _STALE_S = 0.5, 30.0
+"""A shorter time says too little, and a longer one nothing of the present."""
+
+Usage = Mapping[str, tuple[float, float]]
+"""By what limits this process: the seconds of processor time that were used so far, and those in one second."""
+
+
+def usage() -> Usage:
+    """That of now."""
+    import psutil  # Late: few programs move rows.
+
+    times = psutil.cpu_times(percpu=True)
+    allowed = os.sched_getaffinity(0) if hasattr(os, "sched_getaffinity") else range(len(times))
+    idle = [one.idle for number, one in enumerate(times) if number in allowed]
+    return {"machine": (len(idle) * time.monotonic() - sum(idle), len(idle)), **dict(_quotas())}
+
+
+def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
+    for group, version in control_groups("cpu"):
+        with suppress(OSError, KeyError, ValueError):  # Without a limit it says "max".
+            if version == 2:
+                quota, period = map(int, (group / "cpu.max").read_text().split())
+                used_s = numbers_in(group / "cpu.stat")["usage_usec"] / 1e6
+            else:
+                quota, period = (
+                    int((group / f"cpu.cfs_{one}_us").read_text()) for one in ("quota", "period")
+                )
+                used_s = int((group / "cpuacct.usage").read_text()) / 1e9
+            if quota > 0:
+                yield str(group), (used_s, quota / period)
+
+
+class ProcessorRoom:
+    """Safe for threads."""
+
+    def __init__(
+        self, usage: Callable[[], Usage] = usage, clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._usage = usage
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._measured_at = float("-inf")
+        self._before: Usage = {}
+        self._idle_share = 0.0
+
+    def idle_share(self) -> float:
+        """From 0 to 1, of the limit that is nearest, since it was measured last."""
+        with self._lock:
+            passed_s = self._clock() - self._measured_at
+            if passed_s >= _WINDOW_S:
+                before = self._before if passed_s < _STALE_S else {}
+                self._measured_at, self._before = self._clock(), self._usage()
+                used = [
+                    (used_s - before[name][0]) / (passed_s * cores) if name in before and cores else 1.0
+                    for name, (used_s, cores) in self._before.items()
+                ]
+                self._idle_share = max(0.0, 1 - max(used))
+            return self._idle_share
