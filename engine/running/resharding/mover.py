@@ -8,7 +8,7 @@ Leaves to others: the rules (`resharding/rules.py`), the attempts (`runner.py`),
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -17,13 +17,11 @@ from ...catalog.resharding import Progress, Stage, Task, Trouble
 from ...errors import LockTimeoutError
 from ...groups.steps import HOME
 from ...resharding import steps
-from ...storage import duck
-from ...storage.arriving import arriving
-from ...storage.rows import unpacked
 from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
 from ..grouped.connections.asking import carry_out
 from . import layouts, switching, tasks
+from .comparing import differing
 from .site import keys
 from .site.copies import Piece
 from .site.shadows import changing_catalog
@@ -40,12 +38,6 @@ _PATIENT_ROUNDS, _FENCE_MAX_S = 8, 5.0
 """After each so many rounds in vain it waits twice as long, up to this: transactions may overlap for ever."""
 _DRAIN_S = 0.1
 _SAVE_S = 1.0
-_DIFFERING = """
-    SELECT bucket, (system.main.sum(rows) + system.main.abs(system.main.sum(side * rows))) // 2
-    FROM digests GROUP BY bucket
-    HAVING system.main.sum(side * rows) <> 0 OR system.main.sum(side * digest::HUGEINT) % 18446744073709551616 <> 0
-"""
-"""The buckets whose two sides differ, each with the rows of the larger one."""
 
 
 class Mover:
@@ -90,6 +82,9 @@ class Mover:
                 rate = (progress.rows_done - rows_before) / (now - begun_at)
                 self.change(progress=replace(progress, rows_per_s=rate), trouble=Trouble())
                 saved_at = now
+        for target in self.move.targets:
+            with self.throttled():
+                self._sites.ask(target, "checkpoint")
         rate = (progress.rows_done - rows_before) / max(time.monotonic() - begun_at, 1e-3)
         self.change(progress=replace(progress, rows_per_s=rate), stage=Stage.FOLLOWING, trouble=Trouble())
 
@@ -146,7 +141,7 @@ class Mover:
                 taken = ask(site, "take").items()
                 return {family: None if some is None else frozenset(some) for family, some in taken}
             case steps.Compare(scope, bits):
-                return self._compare(scope, bits)
+                return differing(self._sites, self._plan, _plain(scope), bits)
             case steps.Read(site, scope, most_rows):
                 own = self._of(site, scope)
                 return [] if own.keys == () else ask(site, "read", _plain(own), most_rows)
@@ -214,36 +209,6 @@ class Mover:
 
     def _back_off(self) -> None:
         self._rest(min(0.2 * (1 + self._rounds), 5.0))
-
-    def _compare(self, scope: steps.Scope, bits: int) -> Mapping[int, int]:
-        def digests(sites: Sequence[str], *, of_shadows: bool) -> list[bytes]:
-            asked = (_plain(scope), bits, of_shadows)
-            return [stream for site in sites for stream in self._sites.ask(site, "digests", *asked)]
-
-        there, targets = digests(self.move.sources, of_shadows=False), self.move.targets
-        is_copied = self._plan.target.tables[0].is_reference
-        differing: dict[int, int] = {}
-        for sites in [(site,) for site in targets] if is_copied else [targets]:
-            differing |= self._differing(there, digests(sites, of_shadows=True))
-        return differing
-
-    def _differing(self, there: Sequence[bytes], arrived: Sequence[bytes]) -> dict[int, int]:
-        """Raises errors.Error."""
-        import pyarrow as pa
-
-        batches = [
-            batch.append_column("side", pa.repeat(side, batch.num_rows))
-            for side, streams in ((1, there), (-1, arrived))
-            for stream in streams
-            for batch in unpacked(stream)
-        ]
-        if not batches:
-            return {}
-        with (
-            self._gateway.asking(about_rows=False) as connection,
-            arriving(connection, "digests", batches[0].schema, batches),
-        ):
-            return dict(duck.rows(connection, _DIFFERING))
 
 
 def _plain(scope: steps.Scope) -> tuple[Any, ...]:

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 from ....catalog.codec import table_from_json
 from ....catalog.resharding import Shadow, TableKey
-from ....errors import IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
+from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
 from ....gateway.access_control import EMBEDDED
 from ....gateway.processor_room import ProcessorRoom
 from ....resharding.steps import Scope
@@ -46,6 +46,8 @@ if TYPE_CHECKING:
 STEP = "RESHARD STEP ?"
 _AT_WORK_S = 1.0
 """A client whose last statement is younger counts as being at work."""
+_LEFT_BYTES = 1 << 20
+"""A checkpoint takes up to 20 ms for so much."""
 _PROCESSORS = ProcessorRoom()
 _FOR_CLIENTS = ("describe", "count")
 """What a node asks a group in the name of a client, to find out what a statement means."""
@@ -214,6 +216,15 @@ class Site:
         """Write what `fill` has given, unless some of it is there already: comparing finds what is missing then."""
         with suppress(IntegrityError):
             self._copies().write(None, [Piece(*piece) for piece in pieces])
+
+    def checkpoint(self) -> None:
+        """Bring what was added into the files, if it is much: behind the switch, commits would wait for that."""
+        self.check()
+        for file in shadows.own_files(self._gateway.catalog, self._shadow().tables[0]).values():
+            store = self._gateway.transactions.stores[file]
+            if store.log is not None and store.log.size_bytes > _LEFT_BYTES:
+                with suppress(Error):  # The log has it all the same.
+                    store.checkpoint()
 
     def digests(self, scope: tuple[Any, ...], bits: int, of_shadows: bool) -> list[bytes]:
         """As `Copies.digests`."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.database import Database
 from duckraft.engine.running.resharding import mover, planning, runner
 from duckraft.engine.running.resharding.site import requests
 from duckraft.engine.running.resharding.sites import Sites
@@ -63,3 +64,15 @@ def test_only_the_group_that_has_a_key_is_asked_for_its_rows(home, monkeypatch, 
     assert [site for site, name in asked if name == "read"] == ["west"]
     assert rows(session, "SELECT id FROM t WHERE v < 0") == [(400,)]
     check_placed(home)
+
+
+def test_the_new_files_have_their_rows_before_the_switch(tmp_path, monkeypatch):
+    monkeypatch.setattr(requests, "_LEFT_BYTES", 1000)
+    with Database.open(tmp_path) as database:
+        session, stores = filled(database), database.gateway.transactions.stores
+        with held_before(monkeypatch, "take") as reach:
+            session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
+            reach()
+            (shadow,) = database.catalog.resharding.shadow(1).tables
+            assert [stores[file].log.size_bytes < 1000 for file in shadow.placements] == [True] * 3
+        session.execute("WAIT FOR TASK 1")
