@@ -348,6 +348,10 @@ class Catalog:
         """This catalog, one version up."""
         return replace(self, version=self.version + 1)
 
+    def has_grouped(self, tables: Iterable[GroupedTable]) -> bool:
+        """Whether it has these just so: what is worked out for them may be kept under its version."""
+        return all(self.grouped.get(one.table.key) == one for one in tables)
+
     def with_grouped(self, one: GroupedTable) -> Catalog:
         """This catalog with a table over groups added, one version up."""
         return replace(self, version=self.version + 1, grouped={**self.grouped, one.table.key: one})

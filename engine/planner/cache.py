@@ -66,7 +66,7 @@ class PlanCache:
         self._capacity = capacity
         self._shapes: OrderedDict[str, RoutedShape] = OrderedDict()
         self._plans: OrderedDict[str, Plan] = OrderedDict()
-        self._routers: OrderedDict[str, tuple[RefRouter, ...]] = OrderedDict()
+        self._routers: OrderedDict[str, tuple[int, tuple[RefRouter, ...]]] = OrderedDict()
         self._lookups: OrderedDict[str, tuple[int, Lookup | None]] = OrderedDict()
         self._lock = threading.Lock()
 
@@ -100,10 +100,10 @@ class PlanCache:
     def plan(self, key: str, parameters: Parameters, catalog_version: int) -> Plan | None:
         """The plan that is kept under this key for values that need the same shards, if it is still good."""
         if parameters is not None:
-            found = self._routers.get(key)
-            if found is None:
+            version, routers = self._routers.get(key, (None, ()))
+            if version != catalog_version:  # Those of another layout would find the plan of another key.
                 return None
-            key = _with_shards(key, found, parameters)
+            key = _with_shards(key, routers, parameters)
         plan = self._plans.get(key)
         return plan if plan is not None and plan.catalog_version == catalog_version else None
 
@@ -113,7 +113,7 @@ class PlanCache:
             return
         with self._lock:
             if parameters is not None:
-                _put(self._routers, key, planned.routers, self._capacity)
+                _put(self._routers, key, (planned.plan.catalog_version, planned.routers), self._capacity)
                 key = _with_shards(key, planned.routers, parameters)
             _put(self._plans, key, planned.plan, self._capacity)
 

@@ -32,9 +32,8 @@ def run(megabytes: int, pause_s: float) -> bool:
         Cluster(Path(folder), 3, failure_timeout="10s") as cluster,
     ):
         ledger.load(cluster["n1"], "SHARD BY HASH (id) SHARDS 4", rows, _PAYLOAD_BYTES)
-        cluster["n1"].ask(
-            "CHECKPOINT", _PATIENCE_S
-        )  # That of the load: writes would wait for it, move or not.
+        # That of the load: writes would wait for it some time, whether rows move or not.
+        cluster.primary().ask("CHECKPOINT", _PATIENCE_S)
         with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows, pause_s) as sessions:
             alone(sessions, _ALONE_S)
             begun_s = time.monotonic()

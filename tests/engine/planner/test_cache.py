@@ -14,6 +14,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.planner.cache import PlanCache, plan_key
 from duckraft.engine.planner.planner import Planned
 from duckraft.engine.planner.tier import Tier
+from duckraft.engine.running.reading import queries
 from duckraft.engine.session import Session
 
 ROWS = 200
@@ -133,3 +134,15 @@ def test_numbers_of_another_width_need_another_plan() -> None:
     # UBIGINT, HUGEINT, UHUGEINT or DOUBLE: nothing is kept for those.
     assert {plan_key("?", [value]) for value in (2**63, 2**64, 2**127, -(2**100))} == {None}
     assert plan_key("?", [-(2**31)]) == keys[0]
+
+
+def test_a_plan_that_is_kept_late_leads_no_query_of_a_newer_layout_to_another_shard(session: Session) -> None:
+    sql, plans = "SELECT v FROM t WHERE k = ?", session.database.plans
+    late = queries._planned(session.context, sql, [0])
+    session.execute("ALTER TABLE t SHARD BY RANGE (k) (VALUES LESS THAN (50), (100), MAXVALUE)")
+    for key in range(ROWS):
+        assert session.execute(sql, [0]).fetchall() == [("v0",)]
+        # As a session does that has begun to plan before the switch.
+        plans.keep(sql, late.shape)
+        plans.keep_plan(plan_key(sql, [0]), [0], late)
+        assert session.execute(sql, [key]).fetchall() == [(f"v{key}",)]

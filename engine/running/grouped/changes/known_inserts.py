@@ -20,7 +20,7 @@ from ...changing.insert import keys_of_values
 from ...changing.shapes import CAPACITY, markers_of, with_slots
 
 if TYPE_CHECKING:
-    from ....catalog.model import GroupedTable
+    from ....catalog.model import Catalog, GroupedTable
     from ....gateway.gateway import Gateway
     from ....types import Parameters
     from ...changing.columns import Described
@@ -54,29 +54,14 @@ class KnownInserts:
 
     def learn(self, text: str, table: GroupedTable, described: Described) -> None:
         """Remember an INSERT that a group is about to run by itself."""
-        found, version = lately(text), self._gateway.catalog.version
-        if found is None or self._shapes.get(found[0], (-1, None))[0] == version:
+        found, catalog = lately(text), self._gateway.catalog
+        if found is None or self._shapes.get(found[0], (-1, None))[0] == catalog.version:
             return
+        if not catalog.has_grouped([table]):
+            return  # It has moved since the statement has found it.
         if len(self._shapes) >= CAPACITY:
             self._shapes.clear()
-        self._shapes[found[0]] = version, self._known(*found, table, described)
-
-    def _known(
-        self, shape: str, literals: Sequence[str], table: GroupedTable, described: Described
-    ) -> Known | None:
-        markers = markers_of(shape, literals)
-        if markers is None or isinstance(table.table.strategy, SpreadStrategy):
-            return None
-        marked = number_parameters(with_literals(shape, markers))
-        groups = groups_for([table])
-        parts, analysis = parse_insert(marked), analyse(marked, planned_over(self._gateway.catalog, groups))
-        values = None if analysis is None else analysis.root.args.get("expression")
-        if parts is None or analysis is None or not isinstance(values, exp.Values):
-            return None
-        names = parts.columns or tuple(one.column.name for one in described.insertable)
-        pinned = keys_of_values(analysis.refs[0].table, names, values)
-        pinned = None if pinned is None else with_slots(pinned, markers)
-        return None if pinned is None else (table, pinned, groups)
+        self._shapes[found[0]] = catalog.version, _known(catalog, *found, table, described)
 
     def _find(self, context: Context, text: str) -> tuple[Known, Sequence[str]] | None:
         if not self._shapes or context.has_own_macros or context.temporaries:
@@ -86,3 +71,21 @@ class KnownInserts:
         if found is None or known is None or version != self._gateway.catalog.version:
             return None
         return known, found[1]
+
+
+def _known(
+    catalog: Catalog, shape: str, literals: Sequence[str], table: GroupedTable, described: Described
+) -> Known | None:
+    markers = markers_of(shape, literals)
+    if markers is None or isinstance(table.table.strategy, SpreadStrategy):
+        return None
+    marked = number_parameters(with_literals(shape, markers))
+    groups = groups_for([table])
+    parts, analysis = parse_insert(marked), analyse(marked, planned_over(catalog, groups))
+    values = None if analysis is None else analysis.root.args.get("expression")
+    if parts is None or analysis is None or not isinstance(values, exp.Values):
+        return None
+    names = parts.columns or tuple(one.column.name for one in described.insertable)
+    pinned = keys_of_values(analysis.refs[0].table, names, values)
+    pinned = None if pinned is None else with_slots(pinned, markers)
+    return None if pinned is None else (table, pinned, groups)

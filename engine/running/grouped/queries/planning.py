@@ -76,14 +76,16 @@ def plan_over(
 
     Raises errors.Error.
     """
-    groups = groups_for(tables)
-    key = None if as_written or context.temporaries else cache_key(context, sql, parameters)
+    groups, in_force = groups_for(tables), context.gateway.catalog
+    # Places in a plan count the groups of the tables, which may have moved since the statement has found them.
+    is_shared = not as_written and not context.temporaries and in_force.has_grouped(tables)
+    key = cache_key(context, sql, parameters) if is_shared else None
     if key is not None:
         key = _MARK + key
-        known = context.plans.plan(key, parameters, context.gateway.catalog.version)
+        known = context.plans.plan(key, parameters, in_force.version)
         if known is not None:
             return _over(context, sessions, known, groups)
-    catalog = planned_over(context.gateway.catalog, groups, context.temporaries, with_others=True)
+    catalog = planned_over(in_force, groups, context.temporaries, with_others=True)
 
     statistics = GroupStatistics(context.gateway, sessions, groups)
     moving = Moving(statistics, context.collations.has, is_here=partial(_is_here, groups), has_views=False)
