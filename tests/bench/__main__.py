@@ -420,10 +420,13 @@ def larger_command(
 )
 @click.option("--groups", "count", default=0, type=click.IntRange(min=0), help="Keep the table over so many.")
 @click.option("--seed", default=1, show_default=True)
+@click.option("--pause", default=0.0, show_default=True, help="Seconds of each session between two writes.")
 @click.pass_context
-def reshard_command(context: click.Context, rows: int, kills: int, count: int, seed: int) -> None:
+def reshard_command(
+    context: click.Context, rows: int, kills: int, count: int, seed: int, pause: float
+) -> None:
     """Change the layout of a table on three nodes while eight sessions use it."""
-    context.exit(0 if reshard.run(rows, kills, count, seed) else 1)
+    context.exit(0 if reshard.run(rows, kills, count, seed, pause) else 1)
 
 
 @main.command("grow")

@@ -1,4 +1,4 @@
-"""A table gets other layouts on a cluster while eight sessions insert, update and read by key, without a pause.
+"""A table gets other layouts on a cluster while eight sessions insert, update and read by key.
 
 With kills, each round begins the next change and ends a node while it is at a stage that chance has picked.
 """
@@ -39,7 +39,7 @@ def changes(rows: int) -> list[str]:
     ]
 
 
-def run(rows: int, kills: int, groups: int, seed: int) -> bool:
+def run(rows: int, kills: int, groups: int, seed: int, pause_s: float) -> bool:
     """Print how long each change takes, and the longest wait of a write. Returns whether the goals were reached."""
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-reshard-") as folder,
@@ -50,7 +50,7 @@ def run(rows: int, kills: int, groups: int, seed: int) -> bool:
             cluster["n1"].ask(f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(members)})")
         where = f" ON GROUPS ({', '.join(made)})" if made else ""
         ledger.load(cluster["n1"], f"SHARD BY HASH (id) SHARDS 4{where}", rows)
-        with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows) as sessions:
+        with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows, pause_s) as sessions:
             is_fast = _with_kills(cluster, sessions, kills, seed) if kills else _in_turn(cluster, sessions)
         wrong = [*sessions.check(cluster["n2"]), *cluster.bugs()]
         wrong += [str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _PATIENCE_S) if row[5]]
