@@ -33,6 +33,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/pg_catalog/test_relations.py",
     "tests/engine/running/files/test_files.py",
     "tests/engine/running/resharding/test_crashes.py",
+    "tests/engine/running/resharding/test_caches.py",
     "tests/engine/running/resharding/test_in_use.py",
     "tests/engine/running/resharding/test_over_groups.py",
     "tests/engine/test_bad_input.py",
