@@ -24,7 +24,10 @@ def usage() -> Usage:
     """That of now."""
     import psutil  # Late: few programs move rows.
 
-    times = psutil.cpu_times(percpu=True)
+    try:
+        times = psutil.cpu_times(percpu=True)
+    except OSError:  # A sandbox may hide them.
+        times = []
     allowed = os.sched_getaffinity(0) if hasattr(os, "sched_getaffinity") else range(len(times))
     idle = [one.idle for number, one in enumerate(times) if number in allowed]
     return {"machine": (len(idle) * time.monotonic() - sum(idle), len(idle)), **dict(_quotas())}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+import psutil
 import pytest
 
 from duckraft.engine.gateway import control_groups
@@ -62,3 +63,15 @@ def test_what_this_process_works_is_used_of_the_machine():
     while time.process_time() < ends_s:
         pass
     assert usage()["machine"][0] - before_s > 0.3
+
+
+def test_a_machine_that_hides_its_times_counts_as_used(monkeypatch):
+    def hidden(**_):
+        raise PermissionError
+
+    monkeypatch.setattr(psutil, "cpu_times", hidden)
+    now_s = 0.0
+    room = ProcessorRoom(clock=lambda: now_s)
+    room.idle_share()
+    now_s = 1.0
+    assert room.idle_share() == 0
