@@ -283,6 +283,8 @@ def _definition_to_json(definition: Definition) -> dict[str, Any]:
         "schema": definition.schema,
         "name": definition.name,
         "sql": definition.sql,
+        **({"needs": [list(one) for one in definition.needs]} if definition.needs else {}),
+        **({"shown": definition.shown} if definition.shown else {}),
     }
 
 
@@ -292,6 +294,8 @@ def _definition_from_json(value: Any) -> Definition:
         schema=_field(value, "schema", str),
         name=_field(value, "name", str),
         sql=_field(value, "sql", str),
+        needs=tuple((kind, schema, name) for kind, schema, name in _list_if_there(value, "needs")),
+        shown=_field(value, "shown", str) if "shown" in value else "",
     )
 
 

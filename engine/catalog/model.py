@@ -158,12 +158,17 @@ class Shard:
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """A schema, type, view or macro: kept as its text and replayed into the gateway when the database opens."""
+    """A schema, type, view or macro: kept as its text and replayed into the gateway when the database opens.
+
+    Or a trigger (`triggers.py`), which alone has needs: what its body uses; and shown: its text as DuckDB writes it.
+    """
 
     kind: str
     schema: str
     name: str
     sql: str
+    needs: tuple[Object, ...] = ()
+    shown: str = ""
 
     @property
     def key(self) -> tuple[str, str, str]:
