@@ -32,6 +32,7 @@ from .model import (
     Stray,
     Table,
     TableState,
+    UniqueKey,
 )
 from .resharding import Resharding
 
@@ -100,7 +101,7 @@ def catalog_from_json(value: Any) -> Catalog:
 
 
 def _to_json(value: Any) -> Any:
-    """A value of `resharding.py`: each of its classes is an object of its fields."""
+    """A unique key, or a value of `resharding.py`: each of these classes is an object of its fields."""
     if isinstance(value, Table):
         return table_to_json(value)
     if is_dataclass(value):
@@ -121,7 +122,7 @@ def _from_json(kind: Any, value: Any) -> Any:
         return kind(value)
     elif _is(value, kind) or (kind is float and _is(value, int)):
         return value
-    raise MalformedCatalogError(f"found {value!r} among its tasks, where a {kind.__name__} should be")
+    raise MalformedCatalogError(f"found {value!r} among its tasks or keys, where a {kind.__name__} should be")
 
 
 @cache
@@ -165,6 +166,7 @@ def table_to_json(table: Table) -> dict[str, Any]:
         **({"constraint_names": list(table.constraint_names)} if table.constraint_names else {}),
         **({"layout": table.layout} if table.layout else {}),
         **({"is_pinned": True} if table.is_pinned else {}),
+        **({"unique_keys": _to_json(table.unique_keys)} if table.unique_keys else {}),
     }
 
 
@@ -194,6 +196,7 @@ def table_from_json(value: Any) -> Table:
         constraint_names=_items(value, "constraint_names", str) if "constraint_names" in value else (),
         layout=_field({"layout": 0, **value}, "layout", int),
         is_pinned=_flag(value, "is_pinned"),
+        unique_keys=_from_json(tuple[UniqueKey, ...], _list_if_there(value, "unique_keys")),
     )
 
 

@@ -61,6 +61,41 @@ class ForeignKey:
         return (self.parent[0].lower(), self.parent[1].lower())
 
 
+class KeyKind(StrEnum):
+    """What has declared a unique key."""
+
+    PRIMARY = "PRIMARY KEY"
+    UNIQUE = "UNIQUE"
+    INDEX = "INDEX"
+
+
+@dataclass(frozen=True, slots=True)
+class UniqueKey:
+    """A unique key that duckraft keeps, since no shard could: it lacks the shard key, is partial, or deferrable.
+
+    columns: an empty name for each part that is an expression. expressions: all parts as SQL, if one of them is.
+    condition: SQL for the rows that count; empty for all. deferrable, deferred: as of a `ForeignKey`.
+    """
+
+    name: str
+    kind: KeyKind
+    columns: tuple[str, ...]
+    expressions: tuple[str, ...] = ()
+    condition: str = ""
+    deferrable: bool = False
+    deferred: bool = False
+
+    @property
+    def parts(self) -> tuple[str, ...]:
+        """Its columns or expressions, as SQL."""
+        return self.expressions or tuple(map(quote_identifier, self.columns))
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the values of its columns name one row at most, at any time."""
+        return not (self.expressions or self.condition or self.deferrable)
+
+
 @dataclass(frozen=True, slots=True)
 class Table:
     """A table: where its rows go and what they look like.
@@ -68,10 +103,10 @@ class Table:
     placements: for shard i of the table, the number of the database's shard that holds it.
     columns: in order, as DESCRIBE gives them; the truth is in the shards, this copy serves the planner.
     version: the catalog version that last changed this table. replication: when a cluster acknowledges its changes, as
-    the setting `replication_mode` says it; empty for what that setting says. foreign_keys: those that duckraft keeps.
-    constraint_names: those that users gave the constraints that DuckDB keeps, but for NOT NULL, in their order; empty
-    for one without a name. layout: the number of the layout (`Resharding`) that last gave its rows another place.
-    is_pinned: whether an ON clause has said which nodes keep it.
+    the setting `replication_mode` says it; empty for what that setting says. foreign_keys, unique_keys: those that
+    duckraft keeps. constraint_names: those that users gave the constraints that DuckDB keeps, but for NOT NULL, in
+    their order; empty for one without a name. layout: the number of the layout (`Resharding`) that last gave its rows
+    another place. is_pinned: whether an ON clause has said which nodes keep it.
     """
 
     schema: str
@@ -87,6 +122,7 @@ class Table:
     constraint_names: tuple[str, ...] = ()
     layout: int = 0
     is_pinned: bool = False
+    unique_keys: tuple[UniqueKey, ...] = ()
 
     @property
     def key(self) -> tuple[str, str]:

@@ -41,6 +41,9 @@ FORMAT_WITH_TASKS = 9
 """That of a database whose rows were given another place: earlier programs look for shard i of a table in file i. It
 also tells who has placed a table: before, those over groups count as pinned, and the others as free."""
 
+FORMAT_WITH_KEYS = 10
+"""That of a database with keys over shards or with triggers, which earlier programs would not keep."""
+
 
 class CatalogStore:
     """The catalog file of one data directory.
@@ -89,7 +92,7 @@ class CatalogStore:
         except NewerFormatError as error:
             raise CatalogFileError(
                 f'catalog file "{self.path}" has format {error.found}; '
-                f"duckraft {__version__} reads formats up to {FORMAT_WITH_TASKS}",
+                f"duckraft {__version__} reads formats up to {FORMAT_WITH_KEYS}",
                 hint="Upgrade duckraft to the version that wrote this database, or a later one.",
             ) from None
         return catalog
@@ -166,6 +169,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
+    if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
+        return FORMAT_WITH_KEYS
     is_pinned_here = any(table.is_pinned for table in catalog.tables.values())
     is_free_there = any(not one.table.is_pinned for one in catalog.grouped.values())
     if catalog.resharding != Resharding() or is_pinned_here or is_free_there:
@@ -173,6 +178,21 @@ def _format_of(catalog: Catalog) -> int:
     if catalog.grouped or catalog.strays:
         return FORMAT_WITH_GROUPS
     return FORMAT_WITH_PREPARED if catalog.prepares else FORMAT
+
+
+def _has_keys_over_shards(catalog: Catalog) -> bool:
+    """Whether duckraft keeps more than foreign keys between reference tables that delete rows or set NULL."""
+    for table in catalog.tables.values():
+        if table.unique_keys:
+            return True
+        for key in table.foreign_keys:
+            actions = {key.on_delete, key.on_update}
+            is_new = "SET DEFAULT" in actions or (
+                key.deferrable and not actions.isdisjoint(("CASCADE", "SET NULL"))
+            )
+            if is_new or not (table.is_reference and catalog.tables.get(key.parent_key, table).is_reference):
+                return True
+    return False
 
 
 def decode(raw: bytes) -> Catalog:
@@ -193,7 +213,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
         raise MalformedCatalogError("its checksum is wrong")
     if type(found) is not int or found < 1:
         raise MalformedCatalogError(f"its format is {found!r}")
-    if found > FORMAT_WITH_TASKS:
+    if found > FORMAT_WITH_KEYS:
         raise NewerFormatError(found)
     # The checksum is over values: a blank that became a line break keeps it, and still says that something wrote here.
     if raw != _envelope(found, body):
