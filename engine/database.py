@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import threading
 from functools import cached_property, partial
 from pathlib import Path
@@ -15,9 +16,10 @@ from .gateway.instance import open_instance
 from .gateway.sessions import Client
 from .running.opening import open_gateway
 from .session import Session
+from .storage import duck
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from .admin.access import Access
     from .admin.coordination import Coordination
@@ -31,17 +33,20 @@ if TYPE_CHECKING:
     from .gateway.cluster import PrimarySession
     from .planner.cache import PlanCache
     from .running.describing import Descriptions
-    from .storage import duck
+
+_LIMITS = "SELECT system.main.current_setting('threads'), system.main.current_setting('memory_limit')"
 
 
 class Database:
-    """A sharded database embedded in this process. Also a context manager."""
+    """A sharded database embedded in this process. Also a context manager. main: see `open_beside`."""
 
-    def __init__(self, gateway: Gateway) -> None:
+    def __init__(self, gateway: Gateway, main: Database | None = None) -> None:
         self.gateway = gateway
         self._plans: PlanCache | None = None
         self._sessions: list[Session] = []
-        self._count = 0
+        self._numbers: Iterator[int] = itertools.count(1) if main is None else main._numbers
+        """Of sessions. The databases of a server share them: they are what clients cancel statements by."""
+        self._main = main
         self._closed = False
         self._lock = threading.Lock()
         stays_here(self)
@@ -82,6 +87,16 @@ class Database:
             open_gateway(directory, shards, instance_of or partial(open_instance, threads, memory_limit))
         )
 
+    def open_beside(self, name: str, path: Path | None) -> Database:
+        """Open or make another database of this one's server, with the same roles and limits. Raises as `open`."""
+        with self.gateway.asking(about_rows=False) as connection:
+            ((threads, memory_limit),) = duck.rows(connection, _LIMITS)
+        instance_of = partial(open_instance, threads, memory_limit)
+        gateway = open_gateway(path, self.catalog.default_shards, instance_of)
+        gateway.name, gateway.server, gateway.databases = name, self.gateway.server, self.gateway.databases
+        gateway.access.follow(self.gateway.access)
+        return Database(gateway, self)
+
     @property
     def catalog(self) -> Catalog:
         """The catalog in force."""
@@ -108,8 +123,7 @@ class Database:
         with self._lock:
             if self._closed:
                 raise InterfaceError("the database is closed")
-            self._count += 1
-            session = Session(self, f"s{self._count}", client)
+            session = Session(self, f"s{next(self._numbers)}", client)
             self._sessions = [known for known in self._sessions if not known.closed]
             self._sessions.append(session)
             return session
@@ -195,6 +209,8 @@ class Database:
         """Close the sessions, write everything to the shard files, give the directory up. Closing twice is fine."""
         self.gateway.close_alerts()  # Before the lock is taken: it may be opening a session.
         self.gateway.close_tasks()
+        if self._main is not None:
+            self.gateway.access.stop_following()
         with self._lock:
             if not self._closed:
                 self._closed = True

@@ -57,6 +57,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
 
     def __init__(self, server: Server) -> None:
         self.server = server
+        self.served = server.databases.main
         self.listening = Listening(self.protocol, Address())
         self.last_used_at = time.monotonic()
         self.is_local = False
@@ -101,7 +102,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
     def session(self) -> Session:
         """The client's session, made when it is first needed."""
         if self._session is None:
-            self._session = self.server.database.session(self.client())
+            self._session = self.served.database.session(self.client())
             self._session.begin_with(self.initial_settings())
         return self._session
 

@@ -27,6 +27,7 @@ from duckraft.engine.sql.classify import StatementKind
 
 from .address import Address
 from .crowd import Crowd
+from .databases import Databases, Served
 from .limits import Limits
 from .log_ins import LogIns
 from .workers import Work, Workers
@@ -70,7 +71,7 @@ class Listening:
 
 
 class Server:
-    """Serves one database to the clients of its listeners. Made and used in one event loop.
+    """Serves a database and those beside it to the clients of its listeners. Made and used in one event loop.
 
     tls: what clients may encrypt with; None for not at all. requires_tls: those over TCP must. certificate_hash: what
     log-ins are bound to (`authentication.certificate_hash`). settings: what the sessions of clients begin with, where
@@ -97,9 +98,8 @@ class Server:
         self._beside = ThreadPoolExecutor(1, "duckraft-stopping")
         # Its thread is there from now on, so that a server can stop which gets no other any more.
         self._beside.submit(int).result()
-        self.lookups: Lookups[Connection[Any]] = Lookups(
-            database.gateway, self.workers.start, self._looked_up
-        )
+        self.databases = Databases(database, self._served, lambda: self.connections.copy())
+        database.gateway.databases = self.databases
         self.loop = asyncio.get_running_loop()
         self.thread = threading.get_ident()
         self.started_at = time.time()
@@ -268,7 +268,7 @@ class Server:
             self._empty.set()
 
     async def stop(self, *, wait_for_clients: bool = False) -> None:
-        """Take no more clients, let what runs end, close. The database stays open.
+        """Take no more clients, let what runs end, close. The main database stays open.
 
         wait_for_clients: until all have left by themselves.
         """
@@ -289,11 +289,15 @@ class Server:
         self.hurry()
         await self._await_clients(2 * _SWEEP_S)
         await self.beside(self.workers.close)
-        self.lookups.close()
+        await self.beside(self.databases.close)
+        self.database.gateway.databases = None
 
     async def beside(self, work: Work) -> None:
         """Do something that takes its time, of what is to be done when the server stops."""
         await self.loop.run_in_executor(self._beside, work)
+
+    def _served(self, database: Database) -> Served:
+        return Served(database, Lookups(database.gateway, self.workers.start, self._looked_up))
 
     def _looked_up(self, answered: list[Answered[Connection[Any]]]) -> None:
         """Rows were looked up, in a worker: the event loop sends them."""

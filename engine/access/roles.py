@@ -25,6 +25,9 @@ RELATION = "RELATION"
 Object = tuple[str, str, str]
 """(kind, schema, name), the names folded: what can be owned. kind: RELATION, or that of a definition."""
 
+THE_DATABASE: Object = ("DATABASE", "", "")
+"""In a database that CREATE DATABASE has made, what its owner owns."""
+
 
 @dataclass(frozen=True, slots=True)
 class Role:
@@ -155,6 +158,18 @@ class Access:
             for target, granted in self.grants.items()
         }
         return replace(self, roles=roles, grants=_filled(grants))
+
+    def with_roles_of(self, other: Access) -> Access:
+        """With the roles of another. Grants and owners follow a role that has a new name there, and go with one."""
+        now = {role.identity: role.name for role in other.roles.values()}
+        names = {role.name: now[role.identity] for role in self.roles.values() if role.identity in now}
+        names[PUBLIC] = PUBLIC
+        grants = {
+            target: {names[one]: rights for one, rights in granted.items() if one in names}
+            for target, granted in self.grants.items()
+        }
+        owners = {target: names[owner] for target, owner in self.owners.items() if owner in names}
+        return Access(other.roles, _filled(grants), owners, other.made)
 
     def with_membership(self, name: str, group: str) -> Access:
         """With one role a member of another. Raises ProgrammingError (0LP01) where that would be a circle."""

@@ -18,7 +18,19 @@ from ..sql.lexer import Lexeme, significant
 from ..sql.words import Words
 from ..types import Column
 from .command import Call, Command, rows_result
-from .commands import access, alerts, cluster, elsewhere, kill, monitoring, resharding, server, shards, show
+from .commands import (
+    access,
+    alerts,
+    cluster,
+    databases,
+    elsewhere,
+    kill,
+    monitoring,
+    resharding,
+    server,
+    shards,
+    show,
+)
 
 _HELP_COLUMNS = tuple(
     Column(name, "VARCHAR") for name in ("command", "grammar", "help", "example", "right_needed")
@@ -65,6 +77,7 @@ COMMANDS: tuple[Command, ...] = (
     *monitoring.COMMANDS,
     *kill.COMMANDS,
     *server.COMMANDS,
+    *databases.COMMANDS,
     *cluster.COMMANDS,
     *alerts.COMMANDS,
     *access.COMMANDS,

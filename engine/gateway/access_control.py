@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from ..access.audit import AuditLog
 from ..access.roles import PUBLIC, Access, Role
 from ..access.verifiers import Verifier
+from ..catalog.model import Catalog
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
 from ..storage import duck
 from . import closed_files
@@ -53,6 +54,29 @@ class AccessControl:
         self.on_lost: Callable[[], None] = lambda: None
         """Called when some who have logged in may not be there any more; set by the server, which hangs up on them."""
         self._counted: tuple[Access | None, bool] = (None, False)
+        self.of_roles = self
+        """That of the database in which roles are changed: all databases of a server have those of its main one."""
+        self._followers: set[AccessControl] = set()
+
+    def follow(self, main: AccessControl) -> None:
+        """From now on have the roles of a server's main database, its audit log, and its rule about files."""
+        self.of_roles, self.audit, self.allow_files = main, main.audit, main.allow_files
+        self.on_lost = main.on_lost
+        main._followers.add(self)
+        self._take_roles()
+
+    def stop_following(self) -> None:
+        """The database is about to close."""
+        if self.of_roles is not self:
+            with self._gateway.write_lock:
+                self.of_roles._followers.discard(self)
+
+    def _take_roles(self) -> None:
+        """Put the main database's roles in force, also if they cannot be saved: the next to open this takes them."""
+        with self._gateway.write_lock:
+            changed = self.rules.with_roles_of(self.of_roles.rules)
+            if self in self.of_roles._followers and changed != self.rules:
+                self._gateway.catalogs.conclude(_with_access(self._gateway.catalog, changed))
 
     @property
     def rules(self) -> Access:
@@ -136,7 +160,8 @@ class AccessControl:
 
     def sessions_of(self, identity: str) -> int:
         """How many sessions a role has whose clients are connected here."""
-        clients = [member.client for member in self._gateway.sessions.members()]
+        gateways = [one._gateway for one in (self, *self._followers.copy())]
+        clients = [member.client for gateway in gateways for member in gateway.sessions.members()]
         # That in which conditions of its alerts are looked at is nobody's connection.
         return sum(
             client.identity == identity and not client.node and client.protocol != "alerts"
@@ -179,12 +204,10 @@ class AccessControl:
             catalog = self._gateway.catalog
             changed = change(catalog.access)
             if changed != catalog.access:
-                names = {role.identity: role.name for role in changed.roles.values()}
-                owners = {
-                    role.name: names.get(role.identity, PUBLIC) for role in catalog.access.roles.values()
-                }
-                alerts = catalog.alerts.with_owners(owners)
-                self._gateway.catalogs.publish(replace(catalog.with_access(changed), alerts=alerts))
+                self._gateway.catalogs.publish(_with_access(catalog, changed))
+        if changed.roles != catalog.access.roles:
+            for follower in self._followers.copy():
+                follower._take_roles()
 
     def record(
         self, client: Client, event: str, statement: str = "", outcome: str = "00000", *, session: str = ""
@@ -198,6 +221,13 @@ class AccessControl:
             "session": session,
         }
         self.audit.write(event, about, statement, outcome)
+
+
+def _with_access(catalog: Catalog, changed: Access) -> Catalog:
+    """The catalog with other roles and grants, whose alerts follow their owners."""
+    names = {role.identity: role.name for role in changed.roles.values()}
+    owners = {role.name: names.get(role.identity, PUBLIC) for role in catalog.access.roles.values()}
+    return replace(catalog.with_access(changed), alerts=catalog.alerts.with_owners(owners))
 
 
 def _too_many(role: Role) -> OperationalError:

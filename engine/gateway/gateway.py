@@ -30,6 +30,7 @@ from ..transactions.transactions import Transactions
 from ..types import quote_string
 from . import user_catalog
 from .connections.transactions import SessionTransactions
+from .databases import MAIN, Databases
 from .home import HOME
 from .instance import open_instance
 from .metrics import DATABASE_METRICS
@@ -73,6 +74,10 @@ class Gateway:
         self.sessions = Sessions()
         self.server: ServerControl | None = None
         """The server that serves the database, if one does."""
+        self.databases: Databases | None = None
+        """All of that server."""
+        self.name = MAIN
+        """What the database is called among them."""
         self.cluster: Cluster | None = None
         self.groups: Groups | None = None
         """Where shards are that this process does not have."""

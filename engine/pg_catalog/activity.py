@@ -18,6 +18,7 @@ from .roles import SYSTEM_ROLE, role_oid
 from .static import Columns, columns
 
 _STATES = {"waiting": "active", "failed in transaction": "idle in transaction (aborted)"}
+_OID = f"(SELECT oid FROM {S}.pg_database WHERE datname = {DATABASE})"
 
 
 def process(session: str) -> int:
@@ -92,7 +93,7 @@ def _time(seconds: float) -> datetime | None:
 
 CONTENTS: Contents = {
     "pg_stat_activity": f"""
-        SELECT 1 AS datid, '{DATABASE}' AS datname, pid, NULL AS leader_pid, user_oid AS usesysid,
+        SELECT {_OID} AS datid, {DATABASE} AS datname, pid, NULL AS leader_pid, user_oid AS usesysid,
             user_name AS usename, application AS application_name, address AS client_addr, port AS client_port,
             opened_at AS backend_start, begun_at AS xact_start, statement_at AS query_start,
             coalesce(statement_at, opened_at) AS state_change, CASE WHEN waits THEN 'Lock' WHEN state <> 'active'
@@ -102,17 +103,17 @@ CONTENTS: Contents = {
         FROM {S}.source_sessions
     """,
     "pg_locks": f"""
-        SELECT kind AS locktype, 1 AS database, NULL AS relation, NULL AS page, NULL AS tuple, NULL AS transactionid,
-            NULL AS classid, NULL AS objid, NULL AS objsubid, pid, mode, granted,
+        SELECT kind AS locktype, {_OID} AS database, NULL AS relation, NULL AS page, NULL AS tuple,
+            NULL AS transactionid, NULL AS classid, NULL AS objid, NULL AS objsubid, pid, mode, granted,
             CASE WHEN NOT granted THEN since END AS waitstart
         FROM {S}.source_locks
     """,
     "pg_prepared_xacts": f"""
-        SELECT number AS transaction, name AS gid, prepared_at AS prepared, user_name AS owner, '{DATABASE}' AS database
+        SELECT number AS transaction, name AS gid, prepared_at AS prepared, user_name AS owner, {DATABASE} AS database
         FROM {S}.source_prepared
     """,
     "pg_stat_database": f"""
-        SELECT 1 AS datid, '{DATABASE}' AS datname, count(*) AS numbackends FROM {S}.source_sessions
+        SELECT {_OID} AS datid, {DATABASE} AS datname, count(*) AS numbackends FROM {S}.source_sessions
     """,
 }
 """Relations that are filled whenever a statement mentions one of them."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from ..gateway.user_catalog import SCHEMA as LISTS
 from .layout import SCHEMA as S
 
-DATABASE = "duckraft"
-"""What the database is called."""
+DATABASE = f"{S}.database_name()"
+"""SQL for what the database is called."""
 
 HOME = "public"
 """What `main` is called, as long as there is no schema of this name."""

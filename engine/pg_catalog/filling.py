@@ -14,7 +14,8 @@ from weakref import WeakKeyDictionary
 from ..gateway.gateway import Gateway
 from ..sql.full_names import with_full_names
 from ..storage import duck
-from . import activity, contents, functions, information, roles, static
+from ..types import quote_string
+from . import activity, contents, databases, functions, information, roles, static
 from .layout import INFORMATION, SCHEMA, relations
 from .lookups import LOOKUPS
 
@@ -33,6 +34,7 @@ class _Shown:
     definitions: int = -1
     views: int = -1
     functions: int = -1
+    databases: tuple[str, ...] = ()
 
 
 _shown: WeakKeyDictionary[Gateway, _Shown] = WeakKeyDictionary()
@@ -50,12 +52,17 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
         lacks_views = (shown.views != version or resized) and _VIEWS.search(sql) is not None
         lacks_functions = shown.functions != version and _FUNCTIONS.search(sql) is not None
         is_active = _ACTIVITY.search(sql) is not None
-        if shown.definitions == version and not (resized or lacks_views or lacks_functions or is_active):
+        names = databases.names(gateway)
+        is_shown = shown.definitions == version and shown.databases == names
+        if is_shown and not (resized or lacks_views or lacks_functions or is_active):
             return
         with gateway.asking() as connection:
             duck.execute(connection, "BEGIN")
             if shown.definitions < 0:
-                _install(connection)
+                _install(connection, gateway.name)
+            if shown.databases != names:
+                _put(connection, "source_databases", databases.table(names))
+                _fill(connection, databases.CONTENTS)
             if shown.definitions != version:
                 _fill_definitions(connection, gateway)
             elif resized:
@@ -73,17 +80,18 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
                 for macro in functions.statements():
                     duck.execute(connection, macro)
             duck.execute(connection, "COMMIT")
-        shown.definitions = version
+        shown.definitions, shown.databases = version, names
         if lacks_views:
             shown.views = version
         if lacks_functions:
             shown.functions = version
 
 
-def _install(connection: duck.Connection) -> None:
-    """Make everything, empty but for what never changes."""
+def _install(connection: duck.Connection, database: str) -> None:
+    """Make everything, empty but for what never changes. database: its name."""
     for schema in (SCHEMA, INFORMATION):
         duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {schema}")
+    duck.execute(connection, f"CREATE OR REPLACE MACRO {contents.DATABASE} AS {quote_string(database)}")
     for relation in relations().values():
         duck.execute(connection, relation.create_sql())
     for name, rows in static.tables().items():

@@ -36,7 +36,7 @@ def _of_function(column: str) -> str:
 
 
 _PLAIN = "replace(regexp_replace(lower(CAST(the_name AS VARCHAR)), '\\s*[.]\\s*', '.', 'g'), '\"', '')"
-_OF_DATABASE = f"regexp_replace({_PLAIN}, '^{DATABASE}[.]([^.]+[.])', '\\1')"
+_OF_DATABASE = f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
 _IS_RELATION = (
     f"(CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR) OR {_OF_DATABASE} ="
     f" lower(duckraft_space || '.' || duckraft_plain) OR {_OF_DATABASE} = duckraft_other"
@@ -265,7 +265,7 @@ MACROS: dict[str, Macro] = {
         ),
     ),
     "current_schema": (("the_home", "the_home"),),
-    "current_database": (("", f"'{DATABASE}'"),),
+    "current_database": (("", f"{S}.database_name()"),),
     "pg_table_size": (("the_name", _BYTES),),
     "pg_relation_size": (("the_name", _BYTES), ("the_name, fork", _BYTES)),
     "pg_total_relation_size": (("the_name", _BYTES),),

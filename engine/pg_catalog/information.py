@@ -5,12 +5,12 @@ They follow from the relations that `contents.py` fills.
 
 from __future__ import annotations
 
-from .contents import DATABASE, Contents
+from .contents import DATABASE as _DB
+from .contents import Contents
 from .layout import INFORMATION
 from .layout import SCHEMA as S
 
 _SPACE = f"JOIN {S}.pg_namespace AS n ON n.oid ="
-_DB = f"'{DATABASE}'"
 _OWNER = f"(SELECT any_value(r.rolname) FROM {S}.pg_authid AS r WHERE r.oid = {{}})"
 _IS_USERS = "n.nspname NOT IN ('pg_catalog', 'information_schema')"
 _DATA_TYPE = """CASE WHEN t.typcategory = 'A' THEN 'ARRAY' WHEN t.typtype <> 'b' THEN 'USER-DEFINED' ELSE s.shown END"""

@@ -11,7 +11,7 @@ from typing import Any
 from ..sql.lexer import Kind, significant
 from ..types import Row, quote_string
 from ..version import __version__
-from .contents import DATABASE, ENUM_ARRAYS, HOME, INFORMATION_NAMESPACE, OWNER, SYSTEM_NAMESPACE, Contents
+from .contents import ENUM_ARRAYS, HOME, INFORMATION_NAMESPACE, OWNER, SYSTEM_NAMESPACE, Contents
 from .layout import BuiltinType, builtin_types, relations
 from .types import array_of, told_type
 
@@ -19,7 +19,6 @@ Columns = dict[str, tuple[str, list[Any]]]
 """The columns of a table: their types and values."""
 
 _DEFAULT_COLLATION = 100
-_ONE_DATABASE = 1
 
 
 def columns(names_and_types: str, rows: Iterable[Row]) -> Columns:
@@ -246,11 +245,6 @@ CONTENTS: Contents = {
     """,
     "pg_tablespace": f"""
         SELECT * FROM (VALUES (1663, 'pg_default', {OWNER}, 1213)) AS t(oid, spcname, spcowner, tableoid)
-    """,
-    "pg_database": f"""
-        SELECT {_ONE_DATABASE} AS oid, '{DATABASE}' AS datname, {OWNER} AS datdba, 6 AS encoding,
-            'c' AS datlocprovider, true AS datallowconn, -1 AS datconnlimit, 1663 AS dattablespace,
-            'C' AS datcollate, 'C' AS datctype, 1262 AS tableoid
     """,
     "pg_range": """
         SELECT * FROM (VALUES (3904, 23), (3906, 1700), (3908, 1114), (3910, 1184), (3912, 1082), (3926, 20))

@@ -6,6 +6,7 @@ from ..errors import ProgrammingError
 from ..results.result import Result
 from ..sql.statement import Statement
 from ..types import Parameters
+from . import databases
 from .context import Context
 
 _UNKNOWN = ("42601", "42P01")
@@ -15,6 +16,8 @@ _UNKNOWN = ("42601", "42P01")
 def administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """A statement whose kind is ADMIN. Raises errors.Error."""
     sql = statement.text
+    if statement.object_kind == "DATABASE":
+        return databases.run(context, sql, parameters)
     from ..admin import registry  # Late: no other statement needs it.
     from ..admin.command import Call
 

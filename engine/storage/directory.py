@@ -4,6 +4,7 @@
     shards/0000.duckdb      one DuckDB file a shard
     shards/reference.duckdb the reference tables
     logs/0000/              the log of each shard (`log.py`)
+    databases/NAME/         one more such directory for each CREATE DATABASE
     tmp/                    what does not fit into memory (`scratch.py`)
     audit.jsonl             who did what; slow_queries.jsonl: what took long (`json_lines.py`)
     LOCK                    held by the process that has the database open; says which one
@@ -157,6 +158,16 @@ def sync_directory(path: Path) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
+
+
+def sync_tree(path: Path) -> None:
+    """Make a directory durable with all that is in it. Raises OSError."""
+    for entry in (*path.rglob("*"), path):
+        descriptor = os.open(entry, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
 
 
 def write_durably(path: Path, content: bytes, mode: int = 0o666) -> None:

@@ -14,9 +14,6 @@ from .table import Shown, SystemTable
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
 
-DATABASE = "duckraft"
-"""The name of a database that is served: each process has one."""
-
 
 def _version(gateway: Gateway) -> Sequence[Row]:
     with gateway.asking(about_rows=False) as connection:
@@ -32,7 +29,7 @@ def _databases(gateway: Gateway) -> Sequence[Row]:
         size = sum(file.stat().st_size for file in files)
     return [
         (
-            DATABASE,
+            gateway.name,
             None if directory is None else str(directory.path),
             catalog.database_id,
             len(catalog.shards),
@@ -48,7 +45,7 @@ def _lists(gateway: Gateway) -> Sequence[Row]:
     members = gateway.sessions.members()
     locks = gateway.transactions.locks
     return [
-        ("databases", 1),
+        ("databases", 1 if gateway.databases is None else 1 + len(gateway.databases.names())),
         ("nodes", 1 if gateway.cluster is None else len(gateway.cluster.nodes())),
         ("shards", len(catalog.shards)),
         ("tables", len(list(catalog.listed_tables()))),

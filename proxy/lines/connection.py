@@ -295,7 +295,7 @@ class LinesConnection(Connection[Message]):
     def _welcome(self, scram: str | None) -> None:
         if self._login is not None:
             try:
-                self._access.check_database(self._login.database or DATABASE, (DATABASE,))
+                self.server.databases.enter(self, self._login.database or DATABASE, (DATABASE,))
             except Error as error:
                 self._refuse_login(error)
         if self._login is not None and self._state is not State.OPEN:

@@ -21,6 +21,7 @@ from duckraft.engine.pg_catalog.activity import process
 from duckraft.engine.running.reading.lookups import Asked
 
 from ..connection import Connection, ConnectionLost
+from ..databases import NAMES_OF_MAIN
 from ..log_ins import came_too_early
 from ..tls import ALPN
 from . import messages, writer
@@ -40,9 +41,6 @@ _BIND = ord("B")
 _HANDSHAKE = b"\x16"
 """What TLS begins with; no message that may come first is so long."""
 _OPTION = re.compile(r"(?:[^\s\\]|\\.)+", re.ASCII | re.DOTALL)
-DATABASES = ("duckraft", "postgres", console.DATABASE)
-"""The names by which clients may call the database, beside that of their user, which libpq takes where none is given:
-its own, the one that tools connect to first, and the one that takes admin statements only."""
 
 
 @dataclass(slots=True)
@@ -155,7 +153,7 @@ class PostgresConnection(Connection[messages.Message]):
         if series is None or not self.server.may_run.is_set():
             return False
         self._lookup = series
-        self.server.lookups.ask(Asked(self, series.lookup, series.number, series.key))
+        self.served.lookups.ask(Asked(self, series.lookup, series.number, series.key))
         return True
 
     def looked_up(self, rows: list[tuple[Any, ...]] | None) -> None:
@@ -298,7 +296,7 @@ class PostgresConnection(Connection[messages.Message]):
             options = parameters.pop("options", "")
             settings = {name: value for name, value in parameters.items() if not name.startswith("_pq_.")}
             start = {**self.server.settings_of(self._user), **settings, **_options(options)}
-            state = ClientState(self.server.database, lambda: self.session, start, self._facts())
+            state = ClientState(self.served.database, lambda: self.session, start, self._facts())
             self._number = process(state.session.name)
         except Error as error:
             self._leave(error)
@@ -336,9 +334,10 @@ class PostgresConnection(Connection[messages.Message]):
             refused = self.server.admit(self, is_superuser=access.rules.is_superuser(self._user))
             if refused is not None:
                 raise refused
+            # Where no database is named, libpq takes the name of the user.
+            self.server.databases.enter(self, database, (*NAMES_OF_MAIN, self._user))
             if must_prove:
                 access.admit(self._user, lambda: self.session)
-            access.check_database(database, (*DATABASES, self._user))
         except Error as error:
             self.listening.refused += 1
             self.server.log_ins.failed(self._user, self.address, error)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from functools import partial
 
+from ...gateway.databases import MAIN
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ...running.context import Context
 from ...sql.declared_types import with_types_in_full
@@ -105,7 +106,9 @@ def translated(context: Context, sql: str) -> str:
 
 
 def _rewritten(context: Context, sql: str) -> str:
-    if not _may_concern(sql.lower()) or _CONCERNED.search(sql) is None:
+    folded, database = sql.lower(), context.gateway.name
+    may_name_database = database != MAIN and database.lower() in folded
+    if not may_name_database and (not _may_concern(folded) or _CONCERNED.search(sql) is None):
         return sql
     from ...pg_catalog import filling
     from ...pg_catalog.activity import process
@@ -124,6 +127,7 @@ def _rewritten(context: Context, sql: str) -> str:
             gateway.has_schema,
             gateway.has_macro,
             partial(_time_zone, context),
+            database,
         ),
     )
     if found is not sql and is_about_catalog(found):

@@ -22,7 +22,8 @@ from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 
 from ...access.builtin import SEQUENCE_FUNCTIONS
-from ...pg_catalog.contents import DATABASE, HOME
+from ...gateway.databases import MAIN
+from ...pg_catalog.contents import HOME
 from ...pg_catalog.functions import INFORMATION_MACROS, MACROS, OF_HOME, RELATION_CHECKS, TABLE_MACROS
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
@@ -52,6 +53,7 @@ class Meaning:
 
     user: who asks. has_public: whether the user has made a schema `public`. process: the number of the session.
     has_schema, has_macro: whether the user has made a schema or a macro of this name. time_zone: gives the session's.
+    database: its name.
     """
 
     user: str
@@ -60,6 +62,7 @@ class Meaning:
     has_schema: Callable[[str], bool] = lambda _: False
     has_macro: Callable[[str], bool] = lambda _: False
     time_zone: Callable[[], str] = lambda: "UTC"
+    database: str = MAIN
 
     @property
     def home(self) -> str:
@@ -101,7 +104,11 @@ def _without_database(lexemes: list[Lexeme], meaning: Meaning) -> list[Edit]:
     edits: list[Edit] = []
     for index in range(len(lexemes) - 5, -1, -1):
         dots = text_at(lexemes, index + 1) == text_at(lexemes, index + 3) == "."
-        if dots and folded_at(lexemes, index) == DATABASE and text_at(lexemes, index - 1) != ".":
+        if (
+            dots
+            and folded_at(lexemes, index).lower() == meaning.database.lower()
+            and text_at(lexemes, index - 1) != "."
+        ):
             schema = folded_at(lexemes, index + 2)
             if schema in _CATALOGS | {HOME, "main"} or meaning.has_schema(schema):
                 edits.append(Edit(lexemes[index].start, lexemes[index + 2].start, ""))

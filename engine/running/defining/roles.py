@@ -63,6 +63,8 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
             hint="COMMIT or ROLLBACK first: each change of roles is a transaction of its own.",
         )
     control = context.gateway.access
+    if not isinstance(change, GrantOnTables | ChangeOwner):
+        control = control.of_roles
     everything = control.may_everything(context.client)
     who = None if everything else context.client.user
 

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import DataError, Error, ProgrammingError
-from duckraft.engine.pg_catalog.contents import DATABASE
 from duckraft.engine.results.result import Result
 from duckraft.engine.running.changing.columns import described_columns
 from duckraft.engine.running.changing.plain_rows import PlainTargets
@@ -247,7 +246,7 @@ def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
 
 def home_of(state: ClientState, name: tuple[str, ...]) -> tuple[str, ...]:
     """The name as the engine knows it: without the database, and PostgreSQL's schema `public` is `main`."""
-    if len(name) > 2 and name[0].lower() == DATABASE:
+    if len(name) > 2 and name[0].lower() == state.session.context.gateway.name.lower():
         name = name[1:]
     if (
         len(name) > 1

@@ -1,0 +1,268 @@
+"""The databases of a server: the main one, and those that CREATE DATABASE has made beside it.
+
+Each is a whole database, with a DuckDB, a catalog and files of its own in `databases/NAME` of the main one's directory;
+those of a main one in memory are in memory. One is opened when it is first needed.
+Promises: no statement in one reaches a table of another. After a crash a database is there whole or not at all: it is
+made, and removed, under another name. None is closed under a client.
+Leaves to others: who may make and drop one (`duckraft.engine.running.databases`), the roles that all share
+(`duckraft.engine.gateway.access_control`).
+"""
+
+from __future__ import annotations
+
+import logging
+import shutil
+import threading
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, unquote
+
+from duckraft.engine.access.roles import THE_DATABASE
+from duckraft.engine.admin import console
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from duckraft.engine.gateway.databases import MAIN, Permit
+from duckraft.engine.running.reading.lookups import Lookups
+from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
+
+if TYPE_CHECKING:
+    from .connection import Connection
+
+log = logging.getLogger("duckraft.serve")
+
+NAMES_OF_MAIN = (MAIN, "postgres", console.DATABASE)
+"""Its own, the one that tools connect to first, and the one under which it takes admin statements only."""
+
+DATABASES_MAX = 100
+"""Each that is open has threads and open files."""
+LEAVING_S = 5.0
+"""So long clients may take to leave a database: one that has just closed its socket may still be here."""
+_LOOK_S = 0.01
+_ASIDE = ".aside"
+"""Behind the name of a directory that is no database yet, or none any more. Those of databases have no dot."""
+
+
+@dataclass(frozen=True, slots=True)
+class Served:
+    """A database that is open, and who looks up its rows for many clients at once."""
+
+    database: Database
+    lookups: Lookups[Connection[Any]]
+
+
+class Databases:
+    """Safe for threads; all methods but `names` and `exists` may block.
+
+    serve: has a database ready for clients. connections: gives those of the server.
+    """
+
+    def __init__(
+        self,
+        main: Database,
+        serve: Callable[[Database], Served],
+        connections: Callable[[], Collection[Connection[Any]]],
+    ) -> None:
+        self.main = serve(main)
+        self._serve = serve
+        self._connections = connections
+        directory = main.gateway.directory
+        self._path = None if directory is None else directory.path / "databases"
+        self._names = {name.lower(): name for name in self._found()}
+        """By folded name, as it was written. It is replaced, never changed."""
+        self._open: dict[str, Served] = {}
+        self._lock = threading.Lock()
+        """Held while one is made, opened, entered or dropped. Clients of the main one never wait for it."""
+
+    def names(self) -> list[str]:
+        """Of those that were made, in order."""
+        return sorted(self._names.values())
+
+    def exists(self, name: str) -> bool:
+        """Whether a name is taken, by one that was made or by the main one."""
+        return name.lower() in self._names or name.lower() in NAMES_OF_MAIN
+
+    def enter(self, connection: Connection[Any], name: str, of_main: Collection[str]) -> None:
+        """Take a client that has no session yet to the database of this name. Raises errors.Error.
+
+        of_main: the names that mean the main one to this client, unless a database was made with one of them.
+        """
+        if name.lower() not in self._names:
+            self.main.database.gateway.access.check_database(name, (*of_main, *self._names.values()))
+            if name.lower() in map(str.lower, of_main):
+                return
+        with self._lock:
+            connection.served = self._opened(name)
+
+    def create(self, name: str, owner: str, template: str | None, permit: Permit | None) -> None:
+        """Make one, which is empty or a copy of the template. permit: asked about that. Raises errors.Error."""
+        with self._lock:
+            if self.exists(name):
+                raise ProgrammingError(f'database "{name}" already exists', sqlstate="42P04")
+            if len(self._names) >= DATABASES_MAX:
+                raise OperationalError(
+                    f"a server has up to {DATABASES_MAX} further databases",
+                    sqlstate="54000",
+                    hint="DROP DATABASE those that are not needed, or use schemas.",
+                )
+            if template is not None:
+                self._close_template(template, permit)
+            if self._path is None:
+                self._open[name.lower()] = self._serve(self._made(None, name, owner))
+            else:
+                self._make_files(self._path, name, owner, template)
+            self._names = {**self._names, name.lower(): name}
+            self._sync()
+
+    def drop(self, name: str, permit: Permit | None, *, force: bool) -> None:
+        """Remove one with all that it has. force: hang up on its clients. Raises errors.Error."""
+        if name.lower() in NAMES_OF_MAIN:
+            raise ProgrammingError(
+                f'database "{name}" is the one that the server was started with, and cannot be dropped',
+                sqlstate="42809",
+                hint="Stop the server, and remove its directory.",
+            )
+        with self._lock:
+            name = self._known(name)
+            if permit is not None:  # Else it need not be opened, which one that is damaged cannot be.
+                permit(self._opened(name).database.catalog.access)
+            self._close(name, force=force)
+            path = None if self._path is None else _directory(self._path, name)
+            if path is not None:
+                with _files(f'cannot remove "{path}"'):
+                    shutil.rmtree(_aside(path), ignore_errors=True)
+                    path.rename(_aside(path))
+            self._names = {key: known for key, known in self._names.items() if known != name}
+            self._sync()
+            if path is not None:
+                shutil.rmtree(_aside(path), ignore_errors=True)
+
+    def close(self) -> None:
+        """The server has no clients any more: close all but the main one."""
+        with self._lock:
+            opened, self._open, self._names = self._open, {}, {}
+        self.main.lookups.close()
+        for name, served in opened.items():
+            try:
+                _close(served)
+            except Error as error:
+                log.error("closing database %s: %s", name, error)
+
+    def _found(self) -> list[str]:
+        """The names of those that have files. What a crash has left of others is removed."""
+        if self._path is None or not self._path.exists():
+            return []
+        with _files(f'cannot read "{self._path}"'):
+            entries = [entry for entry in self._path.iterdir() if entry.is_dir()]
+        for entry in entries:
+            if entry.name.endswith(_ASIDE):
+                shutil.rmtree(entry, ignore_errors=True)
+        return [unquote(one.name) for one in entries if one == _directory(self._path, unquote(one.name))]
+
+    def _known(self, name: str) -> str:
+        """A name as it was written when its database was made. Raises ProgrammingError."""
+        known = self._names.get(name.lower())
+        if known is None:
+            raise ProgrammingError(f'database "{name}" does not exist', sqlstate="3D000")
+        return known
+
+    def _opened(self, name: str) -> Served:
+        name = self._known(name)
+        if name.lower() not in self._open and self._path is not None:
+            database = self.main.database.open_beside(name, _directory(self._path, name))
+            self._open[name.lower()] = self._serve(database)
+        return self._open[name.lower()]
+
+    def _made(self, path: Path | None, name: str, owner: str) -> Database:
+        database = self.main.database.open_beside(name, path)
+        try:
+            database.gateway.access.change(lambda access: access.with_owner(THE_DATABASE, owner))
+        except BaseException:
+            database.close()
+            raise
+        return database
+
+    def _make_files(self, parent: Path, name: str, owner: str, template: str | None) -> None:
+        path = _directory(parent, name)
+        try:
+            with _files(f'cannot make "{path}"'):
+                parent.mkdir(0o700, exist_ok=True)
+                sync_directory(parent.parent)
+                shutil.rmtree(_aside(path), ignore_errors=True)
+                if template is not None:
+                    shutil.copytree(_directory(parent, self._known(template)), _aside(path))
+                    sync_tree(_aside(path))
+                self._made(_aside(path), name, owner).close()
+                _aside(path).rename(path)
+        except BaseException:
+            shutil.rmtree(_aside(path), ignore_errors=True)
+            raise
+
+    def _close_template(self, name: str, permit: Permit | None) -> None:
+        """Have all of a database in files that nobody changes."""
+        if name.lower() in NAMES_OF_MAIN or (self._path is None and self.exists(name)):
+            raise NotSupportedError(
+                f'database "{name}" cannot be a template',
+                hint="One that CREATE DATABASE has made can, on a server with a directory."
+                " EXPORT DATABASE and IMPORT DATABASE copy any.",
+            )
+        if permit is not None:
+            permit(self._opened(name).database.catalog.access)
+        self._close(self._known(name), force=False)
+
+    def _close(self, name: str, *, force: bool) -> None:
+        """Close one when its clients have left. Raises OperationalError if they do not."""
+        served = self._open.get(name.lower())
+        if served is None:
+            return
+        end = time.monotonic() + LEAVING_S
+        for connection in self._clients(served) if force else ():
+            connection.hang_up()
+        while count := max(len(self._clients(served)), _sessions_of_clients(served.database)):
+            if time.monotonic() > end:
+                raise OperationalError(
+                    f'database "{name}" is being accessed by other users',
+                    sqlstate="55006",
+                    detail=f"Clients that are connected to it: {count}.",
+                    hint="Close their connections. DROP DATABASE … WITH (FORCE) does so.",
+                )
+            time.sleep(_LOOK_S)
+        del self._open[name.lower()]
+        _close(served)
+
+    def _clients(self, served: Served) -> list[Connection[Any]]:
+        return [one for one in self._connections() if one.served is served]
+
+    def _sync(self) -> None:
+        if self._path is not None:
+            with _files(f'cannot make the change of "{self._path}" durable'):
+                sync_directory(self._path)
+
+
+def _close(served: Served) -> None:
+    served.lookups.close()
+    served.database.close()
+
+
+def _sessions_of_clients(database: Database) -> int:
+    """How many are open; one outlasts its connection for as long as its statement takes to stop."""
+    return sum(one.client.protocol in ("postgres", "lines") for one in database.gateway.sessions.members())
+
+
+def _directory(parent: Path, name: str) -> Path:
+    return parent / quote(name, safe="").replace(".", "%2E")
+
+
+def _aside(path: Path) -> Path:
+    return path.with_name(path.name + _ASIDE)
+
+
+@contextmanager
+def _files(what: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise file_error(error, what) from None
