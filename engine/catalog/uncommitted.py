@@ -1,0 +1,104 @@
+"""What a transaction has changed of definitions and not committed yet: all that it takes to undo that.
+
+Its statements take effect at once, as they do outside of a transaction. The catalog keeps the way back with them, so
+whoever has the database next, after a crash or a failover, has that too.
+Leaves to others: keeping it up, and going the way back (`running/defining/transactional/`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from .model import Catalog, Sequence
+
+Key = tuple[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class Image:
+    """A table as it was. blueprint: what makes it, empty, as JSON.
+
+    copy: the number of the copy that its shards have of its rows; 0 while the table itself has them all, as they were.
+    """
+
+    schema: str
+    name: str
+    blueprint: str
+    copy: int = 0
+
+    @property
+    def key(self) -> Key:
+        """That of its table."""
+        return (self.schema.lower(), self.name.lower())
+
+
+@dataclass(frozen=True, slots=True)
+class Level:
+    """A state to which the transaction can go back: its beginning, or what it had defined at a savepoint.
+
+    before: the catalog then. images, sequences: those of its tables and sequences that were changed before the next
+    level began, the sequences as far as they had come.
+    """
+
+    before: Catalog
+    images: tuple[Image, ...] = ()
+    sequences: tuple[Sequence, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Uncommitted:
+    """transaction: its id. levels: the earliest first; one at least."""
+
+    transaction: str
+    levels: tuple[Level, ...]
+
+    def all_images(self) -> Iterator[Image]:
+        """Those of all levels."""
+        return (image for level in self.levels for image in level.images)
+
+    def images_at(self, number: int) -> dict[Key, Image]:
+        """The tables of a level that were changed since, as they were."""
+        images = {image.key: image for level in reversed(self.levels[number:]) for image in level.images}
+        return {key: image for key, image in images.items() if self.levels[number].before.table(*key)}
+
+    def sequences_at(self, number: int) -> dict[Key, Sequence]:
+        """The same of sequences."""
+        changed = {one.key: one for level in reversed(self.levels[number:]) for one in level.sequences}
+        return {key: one for key, one in changed.items() if self.levels[number].before.sequence(*key)}
+
+    def with_last(self, level: Level) -> Uncommitted:
+        """This with another level in the place of the last."""
+        return replace(self, levels=(*self.levels[:-1], level))
+
+    def with_copy(self, key: Key, copy: int) -> Uncommitted:
+        """This, when the rows of a table were copied: all its images that had none have that copy."""
+
+        def copied(image: Image) -> Image:
+            return replace(image, copy=copy) if image.key == key and not image.copy else image
+
+        levels = (replace(level, images=tuple(map(copied, level.images))) for level in self.levels)
+        return replace(self, levels=tuple(levels))
+
+
+def closed_tables(catalog: Catalog) -> set[Key]:
+    """The tables that show others what is not committed: other rows, other columns, or being there or gone."""
+    if catalog.uncommitted is None:
+        return set()
+    before = {table.key: table.columns for table in catalog.uncommitted.levels[0].before.ready_tables()}
+    now = {table.key: table.columns for table in catalog.ready_tables()}
+    copied = {image.key for image in catalog.uncommitted.all_images() if image.copy}
+    return copied | {key for key, _ in before.items() ^ now.items()}
+
+
+def closed_names(catalog: Catalog) -> set[str]:
+    """The folded names of those tables, and of all else that others must not use before the transaction has ended."""
+    if catalog.uncommitted is None:
+        return set()
+    before = catalog.uncommitted.levels[0].before
+    sequences = {one.key for one in before.sequences} ^ {one.key for one in catalog.sequences}
+    definitions = {*before.definitions} ^ {*catalog.definitions}
+    keys = closed_tables(catalog) | sequences | catalog.uncommitted.sequences_at(0).keys()
+    return {name for _, name in keys} | {one.name.lower() for one in definitions}
