@@ -208,6 +208,8 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN)
     if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
         return Classified(StatementKind.ADMIN, object_kind="GROUP")
+    if first in ("CREATE", "DROP") and [lexeme.upper for lexeme in lexemes[1:2]] == ["DATABASE"]:
+        return Classified(StatementKind.ADMIN, object_kind="DATABASE")
     if first in _OF_ALERTS and _is_about_alerts(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="ALERT")
     if first in ("CREATE", "ALTER", "DROP") and _is_about_roles(lexemes):
