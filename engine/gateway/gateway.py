@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog, GroupedTable, Table
 from ..catalog.store import CatalogStore, MemoryCatalogStore
+from ..catalog.uncommitted import closed_tables
 from ..errors import Error
 from ..forking import stays_here
 from ..monitoring.monitor import Monitor
@@ -93,6 +94,7 @@ class Gateway:
         self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
         self.transactions.indexes_written = self.expression_indexes.written
         self.transactions.layout = lambda: self.catalog.resharding.layout
+        self.transactions.closed_tables = lambda: closed_tables(self.catalog)
         self.catalogs.on_roles = lambda: self.access.end_lost()
         self.shard_files = ShardFiles(directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)
