@@ -72,10 +72,11 @@ def _remembered(sql: str) -> Translation | None:
 
 
 def _made(sql: str) -> Translation | None:
-    return _edited(sql, postgresql.edits(sql))
+    return translation_of(sql, postgresql.edits(sql))
 
 
-def _edited(sql: str, edits: Iterable[Edit]) -> Translation | None:
+def translation_of(sql: str, edits: Iterable[Edit]) -> Translation | None:
+    """A text with changes made; None if there are none."""
     texts: list[str] = []
     pieces: list[tuple[int, int, bool]] = []
     length = position = 0
