@@ -35,6 +35,7 @@ from .model import (
     UniqueKey,
 )
 from .resharding import Resharding
+from .uncommitted import Image, Level, Uncommitted
 
 _T = TypeVar("_T")
 
@@ -74,6 +75,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
             else {}
         ),
         **({"resharding": _to_json(catalog.resharding)} if catalog.resharding != Resharding() else {}),
+        **({} if catalog.uncommitted is None else {"uncommitted": _uncommitted_to_json(catalog.uncommitted)}),
     }
 
 
@@ -97,7 +99,34 @@ def catalog_from_json(value: Any) -> Catalog:
         grouped={one.table.key: one for one in map(_grouped_from_json, _list_if_there(value, "grouped"))},
         strays=frozenset(map(_stray_from_json, _list_if_there(value, "strays"))),
         resharding=_from_json(Resharding, value["resharding"]) if "resharding" in value else Resharding(),
+        uncommitted=_uncommitted_from_json(value["uncommitted"]) if "uncommitted" in value else None,
     )
+
+
+def _uncommitted_to_json(uncommitted: Uncommitted) -> dict[str, Any]:
+    levels = [
+        {
+            "before": catalog_to_json(level.before),
+            "images": _to_json(level.images),
+            "sequences": list(map(_sequence_to_json, level.sequences)),
+        }
+        for level in uncommitted.levels
+    ]
+    return {"transaction": uncommitted.transaction, "levels": levels}
+
+
+def _uncommitted_from_json(value: Any) -> Uncommitted:
+    levels = tuple(
+        Level(
+            catalog_from_json(_field(level, "before", dict)),
+            tuple(_from_json(Image, image) for image in _field(level, "images", list)),
+            tuple(map(_sequence_from_json, _field(level, "sequences", list))),
+        )
+        for level in _field(value, "levels", list)
+    )
+    if not levels:
+        raise MalformedCatalogError("what is not committed has no state to go back to")
+    return Uncommitted(_field(value, "transaction", str), levels)
 
 
 def _to_json(value: Any) -> Any:

@@ -18,6 +18,7 @@ from ..alerts.rules import AlertRules
 from ..errors import InternalError
 from ..types import Column, quote_identifier, quote_string
 from .resharding import Resharding
+from .uncommitted import Uncommitted
 
 if TYPE_CHECKING:
     from ..sharding import Strategy
@@ -295,6 +296,7 @@ class Catalog:
     says already and the shards may not. access: roles, what they own and what they may do. alerts: their rules.
     position: in a cluster, the index in its log that brought this catalog to this node; 0 elsewhere. prepares: whether
     transactions were ever prepared by name, so that shards may have some. strays: what groups are still to drop.
+    uncommitted: the way back from what an open transaction has defined.
     """
 
     database_id: str
@@ -313,6 +315,7 @@ class Catalog:
     grouped: Mapping[tuple[str, str], GroupedTable] = field(default_factory=dict)
     strays: frozenset[Stray] = frozenset()
     resharding: Resharding = field(default_factory=Resharding)
+    uncommitted: Uncommitted | None = None
 
     @property
     def hiding_files(self) -> set[int]:

@@ -42,7 +42,8 @@ FORMAT_WITH_TASKS = 9
 also tells who has placed a table: before, those over groups count as pinned, and the others as free."""
 
 FORMAT_WITH_KEYS = 10
-"""That of a database with keys over shards or with triggers, which earlier programs would not keep."""
+"""That of a database with keys over shards or with triggers, which earlier programs would not keep; and of one in
+which a transaction has changed definitions, which they would not undo."""
 
 
 class CatalogStore:
@@ -170,6 +171,8 @@ def encode(catalog: Catalog) -> bytes:
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
     if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
+        return FORMAT_WITH_KEYS
+    if catalog.uncommitted is not None:
         return FORMAT_WITH_KEYS
     is_pinned_here = any(table.is_pinned for table in catalog.tables.values())
     is_free_there = any(not one.table.is_pinned for one in catalog.grouped.values())
