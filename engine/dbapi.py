@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Protocol
@@ -55,8 +56,9 @@ from .errors import (
 from .forking import stays_here
 from .many_rows import run_many
 from .results.result import Result
-from .results.row_source import ARROW_BATCH_ROWS
+from .results.row_source import ARROW_BATCH_ROWS, BATCH_ROWS
 from .sql.classify import StatementKind, classify
+from .sql.split import several_statements
 from .types import Parameters, Row
 
 if TYPE_CHECKING:
@@ -247,7 +249,7 @@ class Connection:
         return Cursor(self)
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
-        """Run one statement on a new cursor and return it. Raises errors.Error."""
+        """As `Cursor.execute`, on a new cursor, which it returns. Raises errors.Error."""
         return self.cursor().execute(sql, parameters)
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
@@ -321,13 +323,29 @@ class Connection:
         self.messages += _messages(self._session)
 
     def _run(self, sql: str, parameters: Parameters, messages: list[Message]) -> Result:
-        """Run a statement, in a transaction if one is due. What it has to tell is added to `messages`."""
+        """Run the statements of a text: the result of the last. What they have to tell is added to `messages`."""
         sql, parameters = _checked(sql), _given(parameters)
         with self._lock:
-            self._before(sql)
+            several = several_statements(sql)
+            if not several:
+                return self._run_one(sql, 0, parameters, messages)
+            for statement in several[:-1]:
+                with closing(self._run_one(statement.text, statement.start, None, messages)) as result:
+                    while result.fetchmany(BATCH_ROWS):  # A query may fail, or draw numbers, with any row.
+                        pass
+            return self._run_one(several[-1].text, several[-1].start, parameters, messages)
+
+    def _run_one(self, sql: str, offset: int, parameters: Parameters, messages: list[Message]) -> Result:
+        """Run a statement, in a transaction if one is due. offset: where it stands in the user's text."""
+        self._before(sql)
+        try:
             result = self._session.execute(sql, parameters)
-            messages += _messages(self._session)
-            return result
+        except Error as error:
+            if error.position is not None:
+                error.position += offset
+            raise
+        messages += _messages(self._session)
+        return result
 
     def _run_many(self, sql: str, sets: Sequence[Parameters]) -> int:
         """Run a statement for each set of parameters, in a transaction. Returns how many rows were changed."""
@@ -377,7 +395,10 @@ class Cursor:
         return -1 if self._result is None else self._result.rowcount
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
-        """Run one statement. Raises errors.Error."""
+        """Run a statement, or several with semicolons between them. Raises errors.Error.
+
+        The last one takes the parameters, and gives the rows. The first that fails ends it; those before it stay done.
+        """
         self._check_open()
         self._end()
         self._result = self.connection._run(sql, parameters, self.messages)

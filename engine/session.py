@@ -8,6 +8,7 @@ Leaves to others: what a statement does (`running`), how statements arrive (`she
 
 from __future__ import annotations
 
+import re
 import time
 import weakref
 from collections.abc import Mapping, Sequence
@@ -28,6 +29,7 @@ from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
 from .running import dispatch
 from .running.changing.handing_in import handed_in
+from .running.configuring import profiling
 from .running.context import Context
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
@@ -50,8 +52,14 @@ if TYPE_CHECKING:
     from .dialects.translator import Translator
     from .planner.lookup import Lookup
     from .planner.plan import Plan
+    from .resolving.resolver import Resolver
     from .running.describing import Described
     from .transactions.transaction import Transaction
+
+_ASKS = re.compile(r"(?i)current_s(?:chemas|etting)")
+"""What may ask for something that DuckDB's connections have otherwise than the session."""
+_ASKS_WITHIN = 20_000
+"""Behind so many characters there are only values."""
 
 
 class Session:
@@ -81,6 +89,7 @@ class Session:
         self.is_counted = True
         """Whether the monitor hears of its statements."""
         self._translator: Translator | None = None
+        self._resolver: Resolver | None = None
         self._running: Running | None = None
         self._open: weakref.ref[Result] | None = None
         self._open_source: RowSource | None = None
@@ -124,11 +133,10 @@ class Session:
                     raise running.error  # What was cancelled is the statement that needs the connection.
             translation = None if is_translated else self.translation(sql)
             if translation is None:
-                result = self._run(sql, parameters, rows)
+                sql, result = self._run(sql, parameters, rows)
             else:
-                sql = translation.text
                 with translation.positions():
-                    result = self._run(sql, parameters, rows)
+                    sql, result = self._run(translation.text, parameters, rows)
         except QueryCanceledError as error:
             self.context.notices.clear()
             execution.fail(error)
@@ -147,11 +155,14 @@ class Session:
         if not result.streaming:
             execution.rows = max(result.rowcount, 0)
             running.end()
-            return result
-        result.running, result.execution = running, execution
-        if result.tag == "SELECT" and result.runs_again and not result.comes_as_arrow:
-            result.again = partial(self._execute_again, sql, parameters, written)
-        self._open, self._open_source = weakref.ref(result), result.source
+        else:
+            result.running, result.execution = running, execution
+            if result.tag == "SELECT" and result.runs_again and not result.comes_as_arrow:
+                result.again = partial(self._execute_again, sql, parameters, written)
+        if profiling.FORMAT in self.context.kept:
+            profiling.watch(self.context, sql, result)
+        if result.streaming:
+            self._open, self._open_source = weakref.ref(result), result.source
         return result
 
     def _execute_again(self, sql: str, parameters: Parameters, written: str, types: Sequence[str]) -> Result:
@@ -180,10 +191,38 @@ class Session:
             else:
                 self.execute(f"SET {name} = {quote_string(value)}").close()
 
-    def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> Result:
+    def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> tuple[str, Result]:
+        """Run a statement in DuckDB's SQL: the text that it came to, and its result."""
+        resolved = self.resolution(sql)
+        if resolved is None:
+            return sql, self._run_resolved(sql, parameters, rows)
+        with resolved.positions():
+            return resolved.text, self._run_resolved(resolved.text, parameters, rows)
+
+    def _run_resolved(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> Result:
         if rows is not None:
             return handed_in(self.context, rows, partial(self.context.run, sql, parameters))
         return self.context.run(sql, parameters)
+
+    def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
+        """A text as it means in every session what it means in this one; None if it does. Raises errors.Error.
+
+        only_names: as in `Resolver.resolved`.
+        """
+        context = self.context
+        is_usual = context.search_path is None and not context.kept
+        if self.client.node or (is_usual and (only_names or _ASKS.search(sql, 0, _ASKS_WITHIN) is None)):
+            return None
+        if self._resolver is None:
+            from .resolving.resolver import Resolver  # Late: most sessions set no path.
+
+            self._resolver = Resolver(context, self._before_asking)
+        return self._resolver.resolved(sql, only_names=only_names)
+
+    def _before_asking(self) -> None:
+        """The catalog and the connection to the gateway are about to be asked what is there."""
+        self.catch_up()
+        self._set_aside()
 
     def translation(self, sql: str) -> Translation | None:
         """What a text in the session's dialect is in DuckDB's; None if it runs as it stands. Raises errors.Error."""
@@ -217,6 +256,7 @@ class Session:
 
         translation = self.translation(sql)
         sql = sql if translation is None else translation.text
+        sql = sql if (resolved := self.resolution(sql)) is None else resolved.text
         self._set_aside()
         shard = queries.known_shard(self.context, sql, parameters)
         if shard is not None:

@@ -109,6 +109,8 @@ class Gateway:
         self._alerts_lock = threading.Lock()
         self.has_foreign_functions = False
         """Whether an extension or a database of the user's was brought in: it may have functions."""
+        self.names_epoch = object()
+        """Another one whenever attached databases, or what is temporary, may have other names in them."""
         self._shared: dict[Callable[[Gateway], object], object] = {}
         self.own_settings: dict[str, str] = {}
         """The values of duckraft's settings that are global, where they are not the defaults."""

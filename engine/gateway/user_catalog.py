@@ -31,6 +31,9 @@ SCHEMA = "memory.duckraft_lists"
 SEARCH_PATH = f"memory.main,{SCHEMA}"
 """The search path of a session's connection to the gateway."""
 
+KEPT = "duckraft_kept"
+"""The variable of a session's connections with the settings that duckraft keeps in DuckDB's place, by their names."""
+
 _IS_OURS = (
     "(starts_with(database_name, 'duckraft_') OR (database_name = 'memory' AND (schema_name = 'duckraft'"
     " OR starts_with(schema_name, 'duckraft_'))))"
@@ -67,7 +70,8 @@ def _without_ours(function: str) -> str:
 
 def _settings(values: Mapping[str, str]) -> str:
     return f"""
-        SELECT * REPLACE (CASE name WHEN 'search_path' THEN '' ELSE value END AS value,
+        SELECT * REPLACE (coalesce(CAST(getvariable('{KEPT}') AS MAP(VARCHAR, VARCHAR))[name],
+                                   CASE name WHEN 'search_path' THEN '' ELSE value END) AS value,
                           CASE name WHEN 'search_path' THEN NULL ELSE typed_value END AS typed_value)
         FROM system.main.duckdb_settings()
         UNION ALL BY NAME {rows_sql(values)}

@@ -68,6 +68,8 @@ class Result:
         """Where it is noted what comes of it, until its last row was read."""
         self.on_error: Callable[[Error], None] | None = None
         """Told of an error that comes while rows are fetched."""
+        self.on_last_row: Callable[[], None] | None = None
+        """Called when all rows have left the connection on which they waited, before that runs anything else."""
         self.again: Callable[[Sequence[str]], Result] | None = None
         """Runs the query once more, of which no row was read, for Arrow. Takes what `arrow_types` has."""
         self.arrow_types: Sequence[str] = ()
@@ -184,7 +186,7 @@ class Result:
         try:
             arrow = self._arrow
             if arrow is not None and self._arrow_waits and self._ending(lambda: arrow.keep(count)):
-                self._end()
+                self._finish()
             while self._source is not None and len(rows) < count:
                 rows += self._read(count)
         except Error as error:
@@ -300,7 +302,7 @@ class Result:
             self.execution.rows += len(rows)
         # DuckDB gives fewer rows than it is asked for only at the end: one question less for a small result.
         if size is None or not rows or (len(rows) < size and isinstance(source, duck.Connection)):
-            self._end()
+            self._finish()
         return rows
 
     def _ending(self, read: Callable[[], _T]) -> _T:
@@ -356,7 +358,7 @@ class Result:
             return rows.read(size)
         batch = self._for_reader(lambda: self._ending(lambda: rows.read(size)))
         if batch is None:
-            self._end()
+            self._finish()
         elif self.execution is not None:
             self.execution.rows += batch.num_rows
         return batch
@@ -366,6 +368,12 @@ class Result:
         if isinstance(self._source, duck.Connection):
             with suppress(Error):  # Its session may be closed already.
                 duck.abandon(self._source)
+        self._end()
+
+    def _finish(self) -> None:
+        """The last row has come."""
+        if self.on_last_row is not None:
+            self.on_last_row()
         self._end()
 
     def _end(self) -> None:

@@ -27,9 +27,11 @@ if TYPE_CHECKING:
     from ..planner.tier import Tier
     from ..results.opening import WantsArrow
     from ..results.result import Result
+    from ..sql.search_path import SearchPath
     from ..transactions.commit_holds import Hold
     from ..transactions.transaction import Transaction
     from ..types import Parameters
+    from .configuring.kept import Value
     from .forwarding.at_primary import AtPrimary
     from .forwarding.read_consistency import ReadConsistency
     from .grouped.connections.sessions import GroupSessions
@@ -104,6 +106,12 @@ class Context:
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED
         self.dialect = Dialect.DUCKDB
+        self.search_path: SearchPath | None = None
+        """What its client's names mean, if it has set one; those in what its statements get mean the same without."""
+        self.kept: dict[str, Value] = {}
+        """The settings that it has set and that duckraft keeps in DuckDB's place."""
+        self.has_named = False
+        """Whether its open transaction may have made or dropped something outside of the catalog."""
         self.own_settings: dict[str, str] = {}
         self.initial_settings: dict[str, str] = {}
         self.prepared: dict[str, Prepared] = {}

@@ -24,6 +24,7 @@ from ..system_tables.protection import check_target
 from ..types import Parameters
 from . import administering, explaining, fencing, local, locks, settings, switches, truncating
 from .changing import changes, listed_rows, small_writes, temporary
+from .configuring import dependencies
 from .context import Context
 from .defining import definitions
 from .permitting import permission
@@ -119,6 +120,14 @@ _MANY = 1 << 30
 _GONE_TO_GROUPS = "a table of the statement is over groups by now"
 _REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
 """What may do so. A statement of a known shape is not taken apart to find that out."""
+_MAY_TAKE_AWAY = re.compile(r"(?i)\s*(?:drop|alter|create|--|/\*)")
+_MAY_NAME = frozenset(
+    {
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
+        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER),
+        *(StatementKind.ATTACHMENT, StatementKind.FILES),
+    }
+)
 _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 
 
@@ -149,7 +158,12 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
         _settle_moment(context, statement)
         if own.snapshots.is_held:
             switches.check_snapshot(context, statement)
-        result = _run_anywhere(context, statement, parameters)
+        if _MAY_TAKE_AWAY.match(statement.written) and dependencies.are_kept(context):
+            result = dependencies.guarded(
+                context, statement, partial(_run_anywhere, context, statement, parameters)
+            )
+        else:
+            result = _run_anywhere(context, statement, parameters)
     except switches.MovedError:
         raise
     except BaseException as error:
@@ -373,6 +387,9 @@ def _run_unknown(
         result = _run_classified(context, statement, parameters, is_hidden=is_hidden)
     if statement.is_temporary or (context.temporaries and statement.kind in _OF_NAMES):
         temporary.note_temporaries(context)
+    if statement.kind in _MAY_NAME or (context.has_named and statement.kind is StatementKind.TRANSACTION):
+        context.gateway.names_epoch = object()
+        context.has_named = context.connections.transactions.explicit is not None
     return result
 
 

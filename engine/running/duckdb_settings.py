@@ -1,13 +1,11 @@
-"""SET, RESET, USE and PRAGMA of DuckDB's settings: which a session may change, and on which of its connections.
+"""SET, RESET and PRAGMA of the settings that DuckDB itself has: on which of a session's connections they are set.
 
 Promises: a setting of the session holds wherever its statements run, one of the instance for all sessions, as in
-DuckDB. What unqualified names mean, how strings compare and how rows travel inside duckraft stay as they are: settings
-that would change these are refused.
+DuckDB. A value that would do harm is refused.
+Leaves to others: the settings that duckraft keeps in DuckDB's place (`configuring`).
 """
 
 from __future__ import annotations
-
-from dataclasses import dataclass
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway.connections import SessionConnections
@@ -18,85 +16,19 @@ from ..storage import duck
 from ..storage.settings import SETTLED
 from ..types import quote_identifier, quote_string
 
-_SEARCH_PATHS = frozenset({"search_path", "schema", "current_schema"})
-_HOME = frozenset({"", "default", "main", "memory", "memory.main"})
 _SCOPES = frozenset({"SESSION", "GLOBAL", "LOCAL", "VARIABLE"})
-_OURS = ("arrow_", "produce_arrow_", "errors_as_json", "python_", "allowed_configs")
-"""How these names begin: DuckDB's settings that duckraft itself relies on."""
-
-
-@dataclass(frozen=True, slots=True)
-class Refusal:
-    """Why a setting keeps its value. allowed: the values, folded, that leave it as it is."""
-
-    allowed: frozenset[str]
-    reason: str
-    hint: str
-
-
 _DECISIVE = frozenset(map(str.lower, SETTLED))
 """Settings that decide on what a statement means: a change that runs on a shard has the session's, too."""
 _OFF = frozenset({"", "false", "0", "off", "default"})
-_PROFILING = Refusal(
-    frozenset({"no_output"}),
-    "a profile would mix the statement with those that duckraft itself runs for it",
-    "Use EXPLAIN ANALYZE.",
-)
-_CHECKPOINTS = Refusal(
-    frozenset(),
-    "DuckDB writes no checkpoints by itself: one may hold only what the shard's log has on the disk",
-    "They are written when they are due. CHECKPOINT writes them now.",
-)
-REFUSED = {
-    "default_collation": Refusal(
-        frozenset({"", "binary", "default"}),
-        "the default collation cannot be changed: rows are placed by the bytes of their keys",
-        "Give single columns or expressions a COLLATE.",
-    ),
-    "lock_configuration": Refusal(
-        _OFF,
-        "the configuration cannot be locked: each session has connections that are configured when they are made",
-        "Let the program that opens the database decide which statements it passes on.",
-    ),
-    "disabled_filesystems": Refusal(
-        frozenset({"", "default"}),
-        "file systems cannot be disabled: the shards are files",
-        "SET enable_external_access = false leaves only the files of this database.",
-    ),
-    "enable_view_dependencies": Refusal(
-        _OFF,
-        "views cannot depend on tables: the gateway makes its views of the tables anew when tables change",
-        "A view whose table is gone fails when it is read, as in DuckDB without this setting.",
-    ),
-    "enable_macro_dependencies": Refusal(
-        _OFF,
-        "macros cannot depend on tables: the gateway makes its views of the tables anew when tables change",
-        "A macro whose table is gone fails when it is called, as in DuckDB without this setting.",
-    ),
-    "preserve_identifier_case": Refusal(
-        frozenset({"preserve_case", "default"}),
-        "names keep the case in which they are written, at the gateway as on the shards",
-        "Names are found whatever their case.",
-    ),
-    "checkpoint_threshold": _CHECKPOINTS,
-    "wal_autocheckpoint": _CHECKPOINTS,
-    "wal_autocheckpoint_entries": _CHECKPOINTS,
-    "enable_profiling": _PROFILING,
-    "enable_profile": _PROFILING,
-}
-"""By name: the settings whose other values are refused with 0A000."""
+_BY_BYTES = frozenset({"", "binary", "c", "posix", "default"})
 
 
 def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
-    """Run a SET, RESET, USE or PRAGMA of a setting that is DuckDB's. Raises errors.Error."""
-    verb, scope, name, value = parts_of(significant(sql))
-    if verb == "USE" or name in _SEARCH_PATHS:
-        # The path in force is the only one: with another, shards and gateway would not find their own tables.
-        _check_search_path(value)
-        if verb == "USE" and not value:
-            duck.execute(connections.gateway, sql)  # DuckDB says what is missing.
-        return Result((), verb)
-    _check_allowed(name, value if verb != "RESET" else "default")
+    """Run a SET, RESET or PRAGMA of a setting that is DuckDB's. Raises errors.Error."""
+    lexemes = significant(sql)
+    verb, scope, name, value = parts_of(lexemes)
+    if verb != "RESET" and scope != "VARIABLE":
+        _check_is_harmless(name, value, is_plain=lexemes[-2:][0].upper == "TO" or lexemes[-2:][0].text == "=")
     if name == "enable_external_access" and value in _OFF:
         _keep_access_to_shards(gateway, connections.gateway)
     if scope == "VARIABLE":
@@ -124,11 +56,11 @@ def parts_of(lexemes: list[Lexeme]) -> tuple[str, str, str, str]:
     """(verb, VARIABLE or nothing, name, value): the name folded, the value as bare as it can be compared."""
     verb = lexemes[0].upper
     index, scope = 1, ""
-    if index < len(lexemes) and lexemes[index].upper in _SCOPES and verb != "USE":
+    if index < len(lexemes) and lexemes[index].upper in _SCOPES:
         scope = "VARIABLE" if lexemes[index].upper == "VARIABLE" else ""
         index += 1
     if verb == "USE":
-        return verb, "", "", _bare(lexemes[index:])
+        return verb, "", "schema", _bare(lexemes[1:])
     name = lexemes[index].identifier.lower() if index < len(lexemes) else ""
     rest = lexemes[index + 1 :]
     if name == "time" and rest and rest[0].upper == "ZONE":
@@ -136,6 +68,20 @@ def parts_of(lexemes: list[Lexeme]) -> tuple[str, str, str, str]:
     if rest and (rest[0].text == "=" or rest[0].upper == "TO"):
         return verb, scope, name, _bare(rest[1:])
     return verb, scope, name, ""
+
+
+def given_value(connection: duck.Connection, sql: str, lexemes: list[Lexeme]) -> str | None:
+    """The value that a SET or PRAGMA gives, as text; None for none, and for DEFAULT. Raises errors.Error."""
+    at = next((at for at, one in enumerate(lexemes) if one.text == "=" or one.upper == "TO"), None)
+    value = lexemes[at + 1 :] if at is not None else [one for one in lexemes[-1:] if one.kind is Kind.STRING]
+    if not value or value[0].upper == "DEFAULT":
+        return None
+    if len(value) == 1:
+        return value[0].identifier if value[0].string is None else value[0].string
+    if any(one.upper in ("SELECT", "FROM") for one in value):
+        raise ProgrammingError("SET value cannot contain subqueries", sqlstate="42000")
+    text = duck.rows(connection, f"SELECT CAST(({sql[value[0].start :]}\n) AS VARCHAR)")[0][0]
+    return "NULL" if text is None else str(text)
 
 
 def _bare(lexemes: list[Lexeme]) -> str:
@@ -146,22 +92,17 @@ def _bare(lexemes: list[Lexeme]) -> str:
     return "".join(texts).lower()
 
 
-def _check_search_path(value: str) -> None:
-    if value not in _HOME:
+def _check_is_harmless(name: str, value: str, *, is_plain: bool) -> None:
+    """is_plain: whether the value stands in the statement as it is, and is no expression."""
+    if name == "default_collation" and value not in _BY_BYTES:
         raise NotSupportedError(
-            f'names without a schema mean those of the schema "main": "{value}" cannot take its place',
-            hint='Write the schema before the name, as in "sales.orders".',
+            "the default collation cannot be changed: rows are placed by the bytes of their keys",
+            hint="Give single columns or expressions a COLLATE.",
         )
-
-
-def _check_allowed(name: str, value: str) -> None:
-    refusal = REFUSED.get(name)
-    if refusal is not None and value not in refusal.allowed:
-        raise NotSupportedError(refusal.reason, hint=refusal.hint)
-    if name.startswith(_OURS):
-        raise ProgrammingError(
-            f'the setting "{name}" cannot be changed: duckraft itself relies on it',
-            sqlstate="55P02",
+    if name == "disabled_filesystems" and ("localfilesystem" in value or "\\" in value or not is_plain):
+        raise NotSupportedError(
+            "the local file system cannot be disabled: the shards are files",
+            hint="SET enable_external_access = false leaves only the files of this database.",
         )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..errors import NotSupportedError, ProgrammingError
+from ..errors import ProgrammingError
 from ..gateway.composed import Composed, execute
 from ..gateway.home import HOME
 from ..results.result import Result, columns_of
@@ -14,8 +14,8 @@ from ..sql.statement import Statement
 from ..storage import duck
 from ..system_tables.filling import fill_list, fill_system_tables
 from ..types import Parameters
+from .configuring import paths, profiling
 from .context import Context
-from .duckdb_settings import REFUSED
 from .reading.memory import make_room
 
 _VERBS = frozenset({"VACUUM", "ANALYZE", "FULL", "VERBOSE"})
@@ -26,6 +26,7 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
     sql = statement.text
     fill_system_tables(context.gateway, sql)
     if statement.kind is StatementKind.ATTACHMENT:
+        paths.check_is_not_current(context, significant(sql))
         context.gateway.has_foreign_functions = True
     if statement.kind is StatementKind.COPY_TO:
         from .files.writing_parquet import copy_exactly  # Late: most sessions write no files.
@@ -120,13 +121,11 @@ def checkpoint(context: Context, statement: Statement, parameters: Parameters) -
 
 def called(context: Context, sql: str) -> Result | None:
     """A CALL that concerns more than the gateway's own memory; None for every other statement."""
-    lexemes = significant(sql[:200]) if sql[:5].lower() == "call " else []
-    if len(lexemes) != 4 or [lexeme.text for lexeme in lexemes[2:]] != ["(", ")"]:
-        return None
-    name = lexemes[1].identifier.lower()
-    if name in ("checkpoint", "force_checkpoint"):
+    lexemes = significant(sql) if sql.lstrip()[:5].lower() == "call " else []
+    name = lexemes[1].identifier.lower() if len(lexemes) > 3 else ""
+    if name in ("enable_profiling", "disable_profiling"):
+        return profiling.call(context, sql, lexemes)
+    if name in ("checkpoint", "force_checkpoint") and (len(lexemes) == 4 or lexemes[3].string == HOME):
         context.gateway.transactions.checkpoint()
         return Result((), "CALL")
-    if name in REFUSED:
-        raise NotSupportedError(REFUSED[name].reason, hint=REFUSED[name].hint)
     return None

@@ -19,8 +19,9 @@ from ..storage import duck
 from ..storage.interruption import undisturbed
 from ..system_tables.filling import fill_system_tables
 from ..types import Column, Parameters
+from .configuring import kept, paths, profiling
 from .context import Context
-from .duckdb_settings import apply_setting
+from .duckdb_settings import apply_setting, parts_of
 from .reading.queries import stream
 
 
@@ -33,6 +34,8 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     own = _own_name(lexemes)
     if own is not None:
         return _set_own(context, lexemes, own)
+    if _is_kept(context, sql, lexemes):
+        return Result((), lexemes[0].upper)
     listed = listing.listing_sql(context.gateway, sql)
     if listed is not None:
         return stream(context, context.connections.gateway, listed, None)
@@ -48,6 +51,24 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     if lexemes[0].upper == "LOAD":
         context.gateway.has_foreign_functions = True
     return apply_setting(context.gateway, context.connections, sql)
+
+
+def _is_kept(context: Context, sql: str, lexemes: list[Lexeme]) -> bool:
+    """Run it if it is about a setting that duckraft keeps in DuckDB's place: whether it is. Raises errors.Error."""
+    verb, scope, name, _ = parts_of(lexemes)
+    if scope == "VARIABLE" or verb in ("INSTALL", "LOAD"):
+        return False
+    if verb != "PRAGMA" or any(lexeme.text == "=" for lexeme in lexemes[2:3]):
+        kept.check_unlocked(context, name)
+    if name in paths.NAMES:
+        paths.set_path(context, sql, lexemes, name)
+    elif name in profiling.SWITCHES:
+        profiling.switch(context, sql)
+    elif (known := kept.kept_name(name)) is not None:
+        kept.apply(context, known, sql, resets=verb == "RESET")
+    else:
+        return False
+    return True
 
 
 def shown(context: Context, sql: str) -> Result | None:

@@ -7,10 +7,14 @@ Leaves to others: whether a statement means anything.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 from ..errors import ProgrammingError
 from .lexer import Kind, scan
+
+_ONE = re.compile(r"""(?:[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
+"""Most texts of one statement: they are told without lexemes, of which a long INSERT has many."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +73,12 @@ def split_script(text: str) -> Script:
     if first is None:
         return Script(tuple(statements), "", len(text), line_of(len(text)), unfinished=False)
     return Script(tuple(statements), text[first:end], first, line_of(first), unfinished)
+
+
+def several_statements(text: str) -> tuple[StatementText, ...]:
+    """The statements of a text that has more than one; none of any other."""
+    statements = () if ";" not in text or _ONE.fullmatch(text) else split_script(text).all_statements()
+    return statements if len(statements) > 1 else ()
 
 
 def single_statement(text: str) -> str:

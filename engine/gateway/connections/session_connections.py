@@ -22,6 +22,9 @@ from ..closed_files import closed
 from ..user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
 
+PROFILING = "duckraft_profiling"
+"""The key of the setting by which a session has all its connections keep their profiles, or no longer."""
+
 _NOTICES_MAX = 100
 """So many are kept of a session whose user does not ask for them."""
 
@@ -89,7 +92,9 @@ class SessionConnections:
 
     def keep_profile(self, *, is_wanted: bool) -> None:
         """Whether DuckDB keeps the profile of what the connection to the gateway has run last."""
-        if is_wanted and self._profiled is not self.gateway:
+        if self._settings.get(PROFILING, ("",))[0].startswith("SET"):
+            self._profiled = None
+        elif is_wanted and self._profiled is not self.gateway:
             duck.execute(self.gateway, "SET enable_profiling = 'no_output'")
             self._profiled = self.gateway
         elif not is_wanted and self._profiled is self.gateway:

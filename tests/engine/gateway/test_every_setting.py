@@ -13,7 +13,6 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.own_settings import OWN
-from duckraft.engine.running.duckdb_settings import REFUSED
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
@@ -21,14 +20,16 @@ from tests.engine.gateway.support import error_of, rows
 VALUES = {
     "Calendar": "'japanese'",
     "TimeZone": "'Asia/Tokyo'",
+    "allowed_configs": "['threads']",
     "default_block_size": "16384",
+    "default_collation": "'nocase'",
     "default_null_order": "'nulls_first'",
     "default_order": "'desc'",
     "disabled_compression_methods": "'rle'",
     "disabled_filesystems": "'LocalFileSystem'",
     "disabled_optimizers": "'join_order'",
     "enable_logging": "false",
-    "enable_profiling": "'json'",
+    "enable_profiling": "'no_output'",
     "explain_output": "'all'",
     "external_file_cache_local_max_block_size": "8192",
     "external_file_cache_remote_max_block_size": "1048576",
@@ -44,20 +45,8 @@ VALUES = {
 }
 """What to set where the value before and its type do not say."""
 
-RELIED_ON = dict.fromkeys(
-    (
-        "allowed_configs",
-        "arrow_large_buffer_size",
-        "arrow_lossless_conversion",
-        "arrow_output_list_view",
-        "arrow_output_version",
-        "errors_as_json",
-        "python_enable_replacements",
-        "python_scan_all_frames",
-    ),
-    "55P02",
-)
-IRREVERSIBLE = {"enable_external_access"}
+REFUSED = ("default_collation", "disabled_filesystems")
+IRREVERSIBLE = {"enable_external_access", "lock_configuration"}
 """Settings with tests of their own."""
 
 PRAGMAS_WITH_ARGUMENTS = {
@@ -69,7 +58,7 @@ PRAGMAS_WITH_ARGUMENTS = {
     "storage_info": "('t')",
     "table_info": "('t')",
 }
-REFUSED_PRAGMAS = {"enable_profile": "0A000", "enable_profiling": "0A000", "import_database": "58P01"}
+REFUSED_PRAGMAS = {"import_database": "58P01"}
 
 
 @pytest.fixture(autouse=True)
@@ -104,7 +93,7 @@ def test_every_setting_is_applied_everywhere_or_refused(
             continue
         before = plain.execute(f"SELECT current_setting('{name}')").fetchone()
         sql = f"SET {name} = {another_value(name, before[0] if before else None, kind)}"
-        expected = "0A000" if name in REFUSED else RELIED_ON.get(name)
+        expected = "0A000" if name in REFUSED else None
         try:
             if expected is None:
                 plain.execute(sql)
@@ -119,7 +108,7 @@ def test_every_setting_is_applied_everywhere_or_refused(
             continue
         if expected is not None or not duckdb_takes_it:
             wrong.append(f"{sql}: accepted")
-        elif name not in ("schema", "search_path"):
+        else:
             here = rows(session, f"SELECT current_setting('{name}')")
             on_shard = rows(session, f"SELECT current_setting('{name}') FROM t WHERE k = 1")
             in_duckdb = plain.execute(f"SELECT current_setting('{name}')").fetchall()
@@ -131,11 +120,10 @@ def test_every_setting_is_applied_everywhere_or_refused(
             assert error_of(session, f"RESET {name}")
             continue
         session.execute(f"RESET {name}")
-        if name not in ("schema", "search_path"):
-            here = rows(session, f"SELECT current_setting('{name}')")
-            on_shard = rows(session, f"SELECT current_setting('{name}') FROM t WHERE k = 1")
-            if here != on_shard:
-                wrong.append(f"RESET {name}: {here} at the gateway, {on_shard} on a shard")
+        here = rows(session, f"SELECT current_setting('{name}')")
+        on_shard = rows(session, f"SELECT current_setting('{name}') FROM t WHERE k = 1")
+        if here != on_shard:
+            wrong.append(f"RESET {name}: {here} at the gateway, {on_shard} on a shard")
     assert wrong == []
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 
@@ -171,7 +159,7 @@ def test_every_pragma_runs_or_is_refused(session: Session) -> None:
 
 def test_each_refusal_has_a_reason_and_a_way(session: Session) -> None:
     for name in REFUSED:
-        error = error_of(session, f"SET {name} = 'true'")
+        error = error_of(session, f"SET {name} = {VALUES[name]}")
         assert error.sqlstate == "0A000"
         assert error.hint
 

@@ -1,4 +1,4 @@
-"""Settings hold on all connections of a session; those that would change what statements mean are refused."""
+"""Settings hold on all connections of a session; those that would do harm are refused."""
 
 from __future__ import annotations
 
@@ -63,21 +63,15 @@ def test_a_setting_that_fails_is_not_remembered(session: Session) -> None:
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
-        ("USE other", "0A000"),
-        ("SET search_path = 'other'", "0A000"),
-        ("SET schema TO 'other.main'", "0A000"),
-        ("PRAGMA search_path = 'other'", "0A000"),
         ("USE duckraft_s0", "42501"),
         ("SET default_collation = 'nocase'", "0A000"),
         ("PRAGMA default_collation = nocase", "0A000"),
-        ("SET GLOBAL arrow_lossless_conversion = false", "55P02"),
-        ("RESET errors_as_json", "55P02"),
+        ("SET default_collation = 'no' || 'case'", "0A000"),
+        ("SET disabled_filesystems = 'PipeFileSystem,LocalFileSystem'", "0A000"),
+        ("SET disabled_filesystems = 'Local' || 'FileSystem'", "0A000"),
     ],
 )
-def test_settings_that_would_change_what_statements_mean_are_refused(
-    session: Session, sql: str, sqlstate: str
-) -> None:
-    session.execute("ATTACH ':memory:' AS other")
+def test_settings_that_would_do_harm_are_refused(session: Session, sql: str, sqlstate: str) -> None:
     assert error_of(session, sql).sqlstate == sqlstate
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 

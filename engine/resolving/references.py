@@ -1,0 +1,377 @@
+"""Where a statement names relations, functions, types, sequences and indexes, found by its lexemes.
+
+DuckDB's parser gives out trees of queries only; this reads every statement. Promises: it never fails. Common table
+expressions are left out where they are seen. It may take a word for a name that is none, such as `NULL` for a type:
+nothing is called so.
+Leaves to others: the first words of a definition (`targets.py`), what the names mean (`qualifying.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from enum import Enum
+
+from ..sql.lexer import Kind, Lexeme, significant
+from ..sql.names import folded, name_at
+
+
+class Sort(Enum):
+    """What a name stands for. Things of different sorts may have one name."""
+
+    RELATION = "relation"
+    FUNCTION = "function"
+    TYPE = "type"
+    SEQUENCE = "sequence"
+    INDEX = "index"
+    SCHEMA = "schema"
+
+
+@dataclass(frozen=True, slots=True)
+class Reference:
+    """A name, and its span in the text.
+
+    in_string: it is written as a string, and must stay one. is_parent: a foreign key refers to it. receiver: of a
+    function that is called as in `x.f(…)`, where `x` begins, the dot, and the end of the opening parenthesis.
+    behind: the name of a column that follows it in the span.
+    """
+
+    sort: Sort
+    name: tuple[str, ...]
+    start: int
+    end: int
+    in_string: bool = False
+    is_parent: bool = False
+    receiver: tuple[int, int, int] | None = None
+    behind: tuple[str, ...] = ()
+
+
+@dataclass(slots=True)
+class References:
+    """items: the spans of the columns of each SELECT and RETURNING.
+
+    queries: the strings that `query()` runs.
+    """
+
+    names: list[Reference] = field(default_factory=list)
+    items: list[tuple[int, int]] = field(default_factory=list)
+    queries: list[Lexeme] = field(default_factory=list)
+
+
+class _Clause(Enum):
+    OTHER = "other"
+    WITH = "with"
+    SELECT = "select"
+    FROM = "from"
+    ON = "on"
+    COLUMNS = "names with types"
+    TYPES = "types"
+
+
+@dataclass(slots=True)
+class _Level:
+    """What is open between two brackets, or outside of all.
+
+    call: the word before the bracket. verb: of the statement in it. wants: what the next name is. expressions: the
+    folded names of the common table expressions that are seen. defined: the one whose query is being read. element: the
+    index behind the last comma, or at which the clause begins. operand: that of the first lexeme of `a.b[1].c()`.
+    """
+
+    call: str = ""
+    verb: str = ""
+    clause: _Clause = _Clause.OTHER
+    wants: str = ""
+    expressions: frozenset[str] = frozenset()
+    defined: str = ""
+    is_recursive: bool = False
+    element: int = 0
+    operand: int = 0
+
+
+_SOURCE, _TARGET, _PARENT = "source", "target", "parent"
+_OPEN, _CLOSE = frozenset("([{"), frozenset(")]}")
+_WITH_FROM = frozenset({"EXTRACT", "SUBSTRING", "TRIM", "OVERLAY"})
+_ENDS_CLAUSE = frozenset(
+    {
+        *("WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "OFFSET", "WINDOW", "QUALIFY", "FETCH"),
+        *("UNION", "EXCEPT", "INTERSECT", "DO"),
+    }
+)
+_BEFORE_STATEMENT = frozenset(
+    {"", "(", ")", ";", "AS", "EXPLAIN", "ANALYZE", "ANALYSE", "ROUTE", "ROW", "STATEMENT", "BEGIN", "ATOMIC"}
+)
+_BEFORE_TARGET = frozenset({"UPDATE", "TRUNCATE", "COPY", "LOCK", "VACUUM"})
+_BEFORE_SOURCE = frozenset(
+    {"DESCRIBE", "SUMMARIZE", "SHOW", "PIVOT", "UNPIVOT", "PIVOT_WIDER", "PIVOT_LONGER"}
+)
+_BEGINS_QUERY = _BEFORE_SOURCE | {"SELECT", "FROM", "WITH", "VALUES", "TABLE"}
+_NO_NAMES = frozenset({"LATERAL", "ONLY", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
+_NO_CALLS = frozenset(
+    {"AND", "OR", "NOT", "IN", "CASE", "WHEN", "THEN", "ELSE", "BY", "ON", "LIKE", "BETWEEN"}
+)
+"""Words before a parenthesis that is an operand by itself."""
+_NAMES = (Kind.WORD, Kind.QUOTED)
+_IN_STRINGS = {
+    **dict.fromkeys(("NEXTVAL", "CURRVAL", "SETVAL"), Sort.SEQUENCE),
+    **dict.fromkeys(
+        ("PRAGMA_TABLE_INFO", "PRAGMA_STORAGE_INFO", "PRAGMA_SHOW", "DUCKDB_TABLE_SAMPLE", "QUERY_TABLE"),
+        Sort.RELATION,
+    ),
+}
+"""Functions whose first argument is a name."""
+
+
+def references(lexemes: list[Lexeme], start: int = 0, *, has_columns: bool = False) -> References:
+    """Those of a statement, from the lexeme at `start` on. has_columns: there stands a list of names with types."""
+    return _Reader(lexemes, start if has_columns else -1).read(start)
+
+
+def reference_at(lexemes: list[Lexeme], index: int, sort: Sort) -> tuple[Reference, int] | None:
+    """The name that begins at `index`, and the index behind it. DuckDB takes a string for the name of a relation."""
+    found = name_at(lexemes, index)
+    if found is not None:
+        return Reference(sort, found[0], lexemes[index].start, lexemes[found[1] - 1].end), found[1]
+    text = lexemes[index].string if index < len(lexemes) and sort is Sort.RELATION else None
+    return (Reference(sort, (text,), lexemes[index].start, lexemes[index].end), index + 1) if text else None
+
+
+def in_string(lexeme: Lexeme, sort: Sort) -> list[Reference]:
+    """The name that a string is, if it is one."""
+    inside = significant(lexeme.string or "")
+    found = name_at(inside, 0)
+    if not inside:
+        return []
+    name = found[0] if found is not None and found[1] == len(inside) else (lexeme.string or "",)
+    return [Reference(sort, name, lexeme.start, lexeme.end, in_string=True)]
+
+
+class _Reader:
+    """Reads one statement. columns_at: the index of the parenthesis that opens a list of names with types."""
+
+    def __init__(self, lexemes: list[Lexeme], columns_at: int) -> None:
+        self._lexemes = lexemes
+        self._columns_at = columns_at
+        self._levels = [_Level()]
+        self._found = References()
+
+    def read(self, index: int) -> References:
+        while index < len(self._lexemes):
+            index = self._step(self._levels[-1], index)
+        self._begin(self._levels[-1], _Clause.OTHER, index)
+        return self._found
+
+    def _word(self, index: int) -> str:
+        """A bare word in capitals, or a symbol; nothing outside of the statement."""
+        if not 0 <= index < len(self._lexemes):
+            return ""
+        lexeme = self._lexemes[index]
+        return lexeme.text if lexeme.kind is Kind.SYMBOL else lexeme.upper or "?"
+
+    def _step(self, level: _Level, index: int) -> int:
+        """Take in what begins at `index`: the index behind it."""
+        word, before = self._word(index), self._word(index - 1)
+        is_subscript = word == "[" and (before in _CLOSE or self._lexemes[index - 1].kind is not Kind.SYMBOL)
+        if not (before == "." or word == "." or is_subscript or word == "("):
+            level.operand = index
+        if word in _OPEN:
+            self._open(level, index)
+        elif word in _CLOSE:
+            self._close(level, index)
+        elif word == ",":
+            self._comma(level, index)
+        elif word == ";":
+            self._begin(level, _Clause.OTHER, index)
+        elif level.wants and word not in _BEGINS_QUERY:
+            return self._relation(level, index)
+        elif self._lexemes[index].kind in _NAMES and (before == "." or not self._keyword(level, index)):
+            return self._name(level, index)
+        return index + 1
+
+    def _open(self, level: _Level, index: int) -> None:
+        inner = _Level(call=self._word(index - 1), expressions=level.expressions, element=index + 1)
+        calls = self._found.names and self._found.names[-1].end == self._lexemes[index - 1].end
+        if self._word(index) == "(" and not (calls and inner.call not in _NO_CALLS):
+            level.operand = index
+        is_type = calls and self._found.names[-1].sort is Sort.TYPE
+        if level.wants == _SOURCE:
+            inner.clause, inner.wants = _Clause.FROM, _SOURCE
+        elif index == self._columns_at or (is_type and inner.call in ("STRUCT", "UNION", "ROW")):
+            inner.clause = _Clause.COLUMNS
+        elif is_type and inner.call in ("MAP", "TUPLE"):
+            inner.clause = _Clause.TYPES
+        if level.clause is _Clause.WITH and level.is_recursive:
+            inner.expressions |= {level.defined}
+        level.wants = ""
+        self._levels.append(inner)
+
+    def _close(self, level: _Level, index: int) -> None:
+        if len(self._levels) == 1:
+            return
+        self._begin(level, _Clause.OTHER, index)
+        self._levels.pop()
+        outer = self._levels[-1]
+        if outer.clause is _Clause.WITH and level.call in ("AS", "MATERIALIZED"):
+            outer.expressions |= {outer.defined}
+
+    def _comma(self, level: _Level, index: int) -> None:
+        clause = _Clause.FROM if level.clause is _Clause.ON else level.clause
+        self._begin(level, clause, index)
+        if clause is _Clause.FROM:
+            level.wants = _SOURCE
+        elif level.verb in ("TRUNCATE", "LOCK"):
+            level.wants = _TARGET
+
+    def _begin(self, level: _Level, clause: _Clause, index: int, wants: str = "") -> None:
+        """A clause, or the next element of one, begins behind `index`."""
+        if level.clause is _Clause.SELECT and level.element < index:
+            self._found.items.append((self._lexemes[level.element].start, self._lexemes[index - 1].end))
+        level.clause, level.element, level.wants = clause, index + 1, wants
+
+    def _keyword(self, level: _Level, index: int) -> bool:
+        """Take in a word that tells what follows: whether it is one."""
+        word, before, behind = self._word(index), self._word(index - 1), self._word(index + 1)
+        in_from = level.clause in (_Clause.FROM, _Clause.ON)
+        if self._is_type(level, index) and word not in ("TABLE", "REFERENCES"):
+            return False
+        if word in ("SELECT", "RETURNING"):
+            level.verb = "SELECT"
+            self._begin(level, _Clause.SELECT, index)
+        elif word in ("DISTINCT", "ALL") and before == "SELECT":
+            level.element = index + 1
+        elif word == "FROM" and self._has_relations(level, index):
+            self._begin(level, _Clause.FROM, index, _SOURCE)
+        elif word == "JOIN" or (word == "USING" and level.verb in ("DELETE", "MERGE")):
+            level.verb = level.verb.lower()  # Another USING is that of a join.
+            self._begin(level, _Clause.FROM, index, _SOURCE)
+        elif word == "ON" and in_from:
+            level.clause = _Clause.ON
+        elif word == "WITH" and self._begins_expressions(index):
+            level.is_recursive = behind == "RECURSIVE"
+            self._begin(level, _Clause.WITH, index + level.is_recursive)
+        elif word == "REFERENCES":
+            level.wants = _PARENT
+        elif word in ("TABLE", "INTO") or (word, before) == ("WITH", "COLOCATE"):
+            level.clause, level.wants = _Clause.OTHER, _TARGET
+        elif (
+            (word in _ENDS_CLAUSE and before not in ("WITHIN", "AS"))
+            or (word in ("SET", "VALUES") and level.clause is not _Clause.SELECT)
+            or (word == "WHEN" and level.verb == "merge" and behind in ("MATCHED", "NOT"))
+        ):
+            self._begin(level, _Clause.OTHER, index)
+        else:
+            return self._verb(level, index)
+        return True
+
+    def _verb(self, level: _Level, index: int) -> bool:
+        """Take in the first word of a statement, which may stand inside of another: whether it is one."""
+        word, before = self._word(index), self._word(index - 1)
+        is_free = level.clause in (_Clause.OTHER, _Clause.WITH) and index != level.element
+        if not (level.wants or is_free or before in ("", "(")):
+            return False
+        if word in _BEFORE_SOURCE or (word == "DESC" and before in ("", "(")):
+            level.verb = word
+            self._begin(level, _Clause.OTHER, index, _SOURCE)
+        elif before not in _BEFORE_STATEMENT:
+            return False
+        elif word in _BEFORE_TARGET or (word in ("ANALYZE", "ANALYSE") and not before):
+            level.verb = word
+            self._begin(level, _Clause.OTHER, index, _TARGET)
+        elif word in ("INSERT", "DELETE", "MERGE"):
+            level.verb = word
+            self._begin(level, _Clause.OTHER, index)
+        else:
+            return False
+        return True
+
+    def _has_relations(self, level: _Level, index: int) -> bool:
+        """Whether relations follow this FROM."""
+        if self._word(index - 1) == "DISTINCT" and self._word(index - 2) in ("IS", "NOT"):
+            return False
+        return level.verb != "COPY" and (level.call not in _WITH_FROM or bool(level.verb))
+
+    def _begins_expressions(self, index: int) -> bool:
+        """Whether common table expressions follow this WITH."""
+        first, second = self._word(index + 1), self._word(index + 2)
+        is_other = first == "ORDINALITY" or self._word(index - 1) == "COLOCATE"
+        return first == "RECURSIVE" or (second in ("AS", "(", "USING") and not is_other)
+
+    def _relation(self, level: _Level, index: int) -> int:
+        """Take in what stands where a relation is due."""
+        if self._word(index) in _NO_NAMES:
+            return index + 1
+        if self._word(index + 1) == ":":
+            return index + 2  # An alias in front.
+        wants, level.wants = level.wants, ""
+        found = reference_at(self._lexemes, index, Sort.RELATION)
+        if found is None:
+            return index + 1
+        reference, behind = found
+        if wants == _SOURCE and self._word(behind) == "(":
+            self._call(replace(reference, sort=Sort.FUNCTION), behind)
+        elif (
+            len(reference.name) > 1 or wants != _SOURCE or folded(reference.name[0]) not in level.expressions
+        ):
+            self._found.names.append(replace(reference, is_parent=wants == _PARENT))
+        return behind
+
+    def _name(self, level: _Level, index: int) -> int:
+        """Take in a name that is none of a relation."""
+        lexemes = self._lexemes
+        found = reference_at(lexemes, index, Sort.FUNCTION)
+        if found is None:
+            return index + 1
+        reference, behind = found
+        is_literal = behind < len(lexemes) and lexemes[behind].kind is Kind.STRING
+        if level.clause is _Clause.WITH:
+            if index == level.element:
+                level.defined = folded(reference.name[-1])
+        elif is_literal or self._is_type(level, index):
+            self._found.names.append(replace(reference, sort=Sort.TYPE))
+        elif self._word(behind) == "(" and level.clause is not _Clause.FROM:
+            if self._word(behind - 2) == ".":
+                receiver = (lexemes[level.operand].start, lexemes[behind - 2].start, lexemes[behind].end)
+                reference = replace(reference, receiver=receiver)
+            if self._word(index - 1) == ".":
+                reference = replace(reference, name=("", *reference.name))  # No schema is called so.
+            self._call(reference, behind)
+        return behind
+
+    def _is_type(self, level: _Level, index: int) -> bool:
+        """Whether a type is due at `index`."""
+        before = self._word(index - 1)
+        return (
+            before == "::"
+            or (before == "AS" and level.call in ("CAST", "TRY_CAST"))
+            or (level.clause is _Clause.COLUMNS and index == level.element + 1)
+            or (level.clause is _Clause.TYPES and index == level.element)
+            or self._is_altered_type(index)
+        )
+
+    def _is_altered_type(self, index: int) -> bool:
+        """Whether `index` is behind `ADD [COLUMN] name` or `TYPE` of an ALTER, or behind the AS of a CREATE TYPE."""
+        if len(self._levels) > 1 or self._word(0) not in ("ALTER", "CREATE"):
+            return False
+        if self._word(0) == "CREATE":
+            return self._word(index - 1) == "AS" and "TYPE" in map(self._word, range(1, min(index - 1, 5)))
+        return self._word(index - 1) == "TYPE" or (
+            self._word(index - 2) in ("ADD", "COLUMN", "EXISTS")
+            and self._word(index - 1) not in ("COLUMN", "IF")
+            and self._word(index) not in ("TYPE", "SET", "DROP")
+        )
+
+    def _call(self, reference: Reference, opening: int) -> None:
+        """Take in a call, and the names that it has as strings. opening: the index of its parenthesis."""
+        function = reference.name[-1].upper()
+        index = opening + 1
+        is_list = function == "QUERY_TABLE" and self._word(index) == "["
+        index += is_list
+        while index < len(self._lexemes) and self._lexemes[index].kind is Kind.STRING:
+            if self._word(index + 1) not in (",", ")", "]", "::"):
+                break
+            if function in _IN_STRINGS:
+                self._found.names += in_string(self._lexemes[index], _IN_STRINGS[function])
+            elif function == "QUERY":
+                self._found.queries.append(self._lexemes[index])
+            if not is_list or self._word(index + 1) != ",":
+                break
+            index += 2
+        self._found.names.append(reference)
