@@ -15,9 +15,11 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from .catalog.triggers import triggers_of
 from .errors import ProgrammingError
 from .session import Session
 from .sql.lexer import Kind, significant
+from .sql.target import name_of_target
 from .storage.rows import HANDED_IN
 from .types import Parameters, quote_identifier
 
@@ -81,7 +83,7 @@ def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Sta
     """As few statements as do the same."""
     head, width = _insert(sql) if len(sets) > 1 else ("", 0)
     rows = _uniform(sets, width)
-    if not rows:
+    if not rows or _fires_by_statement(session, head):
         return [_Statement(sql, parameters) for parameters in sets]
     is_short = len(rows) <= _FEW_ROWS and len(rows) * 3 * width < _FEW_CHARACTERS
     reader = _as_arrow(rows) if isinstance(session, Session) and not is_short else None
@@ -93,6 +95,15 @@ def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Sta
         _Statement(f"{head}VALUES {', '.join([marks] * len(some))}", list(chain.from_iterable(some)))
         for some in lists
     ]
+
+
+def _fires_by_statement(session: Any, head: str) -> bool:
+    """Whether a trigger could tell how many statements there are. Only a database in this process says so for free."""
+    if not isinstance(session, Session):
+        return False
+    table = (name_of_target(head) or ("",))[-1].lower()
+    triggers = triggers_of(session.context.gateway.catalog)
+    return any(one.table[2] == table and not one.parts.for_each_row for one in triggers)
 
 
 def _changed(result: Result) -> int:

@@ -30,7 +30,7 @@ HARMLESS_TABLES = _names(
     range generate_series unnest repeat repeat_row json_each json_tree
     duckdb_columns duckdb_constraints duckdb_databases duckdb_dependencies duckdb_functions duckdb_indexes
     duckdb_keywords duckdb_optimizers duckdb_prepared_statements duckdb_schemas duckdb_sequences duckdb_tables
-    duckdb_types duckdb_variables duckdb_views
+    duckdb_triggers duckdb_types duckdb_variables duckdb_views
     icu_calendar_names pg_timezone_names pragma_collations collations pragma_version version pragma_platform platform
     pragma_user_agent user_agent pragma_table_info table_info pragma_show show show_tables show_databases
     show_tables_expanded database_list functions test_all_types test_vector_types

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error
 from ..shards.definitions import constraints_of
 from ..sql.constraints import columns_at, cut_foreign_keys, without_foreign_keys
@@ -62,7 +63,7 @@ _COMMENTS = f"""
 class Definition:
     """A statement that makes something, or says a comment. schema, name: of what it is about; of an index, its table.
 
-    kind: `schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment` or `foreign key`.
+    kind: `schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `foreign key` or `trigger`.
     """
 
     kind: str
@@ -236,6 +237,14 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
             for text in texts
         ]
     return found
+
+
+def triggers(gateway: Gateway) -> list[Definition]:
+    """The statements that make the triggers. They come behind the rows, which must not fire them."""
+    return [
+        Definition("trigger", one.definition.schema, one.parts.table[-1], one.definition.sql)
+        for one in triggers_of(gateway.catalog)
+    ]
 
 
 def _make(

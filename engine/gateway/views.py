@@ -13,11 +13,13 @@ from dataclasses import replace
 
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import Comment, Definition, GroupedTable, Table
+from ..catalog.triggers import TRIGGER, Trigger, triggers_of
 from ..errors import Error, ProgrammingError
 from ..shards import elsewhere
 from ..shards.binding import rows_name, view_name, view_sql
 from ..storage import duck
 from ..types import quote_identifier, quote_string
+from . import shown_triggers
 from .fixed_names import KnownNames, Mentioning, fixed, mentioning
 from .home import HOME
 from .shown_keys import foreign_keys_json
@@ -46,6 +48,7 @@ class GatewayViews:
         self._hidden: list[Table] = []
         """Tables that have a column which calls what is not there."""
         self._over_groups: dict[tuple[str, str], GroupedTable] = {}
+        self._triggers: list[Trigger] = []
 
     def show_all(self, tables: Iterable[Table]) -> None:
         """Make the views of tables when the database opens: one that cannot be read waits, and keeps no other away."""
@@ -110,12 +113,13 @@ class GatewayViews:
 
     def await_definitions(self, definitions: Iterable[Definition]) -> None:
         """Make these definitions now or, where a table that they name is missing, when it comes back."""
-        self._waiting += mentioning(self._instance, definitions)
+        self._waiting += mentioning(self._instance, (one for one in definitions if one.kind != TRIGGER))
         self.make_definitions()
 
     def make_definitions(self) -> None:
         """Make those definitions that are waiting and can be made. They may name each other in any order."""
         self._hidden = [table for table in self._hidden if not self._is_shown(table)]
+        self.show_triggers()
         if not self._waiting:
             return
         names = KnownNames.of(self._catalogs.in_force)
@@ -123,6 +127,13 @@ class GatewayViews:
         while self._waiting and len(self._waiting) != count:
             count = len(self._waiting)
             self._waiting = [known for known in self._waiting if not self._make(known, names)]
+
+    def show_triggers(self) -> None:
+        """Have `duckdb_triggers()` list those of the catalog in force."""
+        triggers = triggers_of(self._catalogs.in_force)
+        if triggers != self._triggers:
+            duck.execute(self._instance, shown_triggers.view_sql(triggers))
+            self._triggers = triggers
 
     def forget_waiting(self, key: tuple[str, str, str]) -> bool:
         """Whether the definition of this key was waiting; it no longer does."""

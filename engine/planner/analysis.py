@@ -51,7 +51,7 @@ class Analysis:
     by_scope: dict[int, list[TableRef]] = field(default_factory=dict)
 
     def uses_row_numbers(self) -> bool:
-        """Whether it names the pseudo-column `rowid`, which numbers the rows of a shard, not those of a table."""
+        """Whether it names the pseudo-column `rowid`, which on a shard numbers the rows of that shard alone."""
         return any(
             column.name.lower() == "rowid"
             and not any(known.name.lower() == "rowid" for ref in self.refs for known in ref.table.columns)

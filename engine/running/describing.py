@@ -27,6 +27,7 @@ from ..sql.lexer import Kind, Lexeme, scan, significant
 from ..sql.locking import LockResource, parse_lock, without_row_locks
 from ..sql.names import name_at
 from ..sql.statement import Statement
+from ..sql.within import as_queries, changes_within, with_common
 from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Column
@@ -34,6 +35,7 @@ from .context import Context
 from .locks import TOKEN
 from .permitting import permission
 from .prepared import shard_of_target
+from .reading.row_numbers import numbered
 
 CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 QUERIES = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
@@ -128,6 +130,9 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
         return Described(text, kind, tuple(one or "VARCHAR" for one in known), _told(context, text, kind))
     fill_system_tables(context.gateway, text)
     asked = without_row_locks(text) if kind is StatementKind.ROW_LOCKS else text
+    asked = _without_changes(context, asked, known)
+    if kind in QUERIES:
+        asked = numbered(context.gateway, context.connections, asked)
     if statement.names_files:
         from .files.reading_files import with_readable_files
 
@@ -144,6 +149,17 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     return Described(_with_casts(text, cast | joined), kind, types, columns)
 
 
+def _without_changes(context: Context, sql: str, known: list[str | None]) -> str:
+    """A text with queries for the changes in its WITH. known: gets the types of the parameters that these have."""
+    for one in changes_within(sql):
+        if one.is_at_top:
+            change = sql[one.start : one.end]
+            types = describe(context, with_common(one.before, change), known).parameters
+            for number in _numbers(change):
+                known[number - 1] = types[number - 1]
+    return as_queries(sql)
+
+
 def types_of_places(context: Context, sql: str) -> dict[int, str]:
     """The DuckDB types that a query or a change asks for where its parameters stand, by their numbers.
 
@@ -154,7 +170,7 @@ def types_of_places(context: Context, sql: str) -> dict[int, str]:
     if kind not in QUERIES | CHANGES:
         return {}
     fill_system_tables(context.gateway, sql)
-    asked = without_row_locks(sql) if kind is StatementKind.ROW_LOCKS else sql
+    asked = as_queries(without_row_locks(sql) if kind is StatementKind.ROW_LOCKS else sql)
     with binding_connection(context, asked, kind) as connection:
         asked = _with_casts(asked, _joined_to_bytes(connection, asked))
         return _inferred(connection, asked, sorted(_numbers(asked)))

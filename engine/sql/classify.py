@@ -16,6 +16,7 @@ from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .locking import may_lock_rows
 from .names import name_at
+from .within import changes_within
 
 
 class StatementKind(StrEnum):
@@ -151,7 +152,7 @@ _SIMPLE = {
 _BEHIND_WITH = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
 _BEGIN_QUERY = frozenset({"SELECT", "FROM", "VALUES"})
 _CREATE_MODIFIERS = frozenset({"OR", "REPLACE", "TEMP", "TEMPORARY", "UNIQUE", "PERSISTENT", "RECURSIVE"})
-_DEFINITIONS = frozenset({"VIEW", "MACRO", "FUNCTION", "TYPE", "SCHEMA"})
+_DEFINITIONS = frozenset({"VIEW", "MACRO", "FUNCTION", "TYPE", "SCHEMA", "TRIGGER"})
 CATALOG_LISTS = frozenset(
     {
         *("TABLES", "SHARDS", "COLUMNS", "STATISTICS", "NODES", "SERVERS"),
@@ -274,7 +275,9 @@ def _is_about_roles(lexemes: list[Lexeme]) -> bool:
 
 
 def _kind_of_query(text: str) -> StatementKind:
-    """A query, or one that may take locks: whoever runs it looks closer."""
+    """A query, or one that may take locks, as changes in its WITH do: whoever runs it looks closer."""
+    if changes_within(text):
+        return StatementKind.ROW_LOCKS
     if may_be_advisory(text):
         return StatementKind.ADVISORY
     return StatementKind.ROW_LOCKS if may_lock_rows(text) else StatementKind.QUERY

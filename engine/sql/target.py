@@ -21,7 +21,7 @@ _BEHIND_VERB = {
 def name_of_target(sql: str) -> tuple[str, ...] | None:
     """The parts of the name of what a change, or a statement that defines something, is about.
 
-    An index is about its table where it is made, and a comment on a column about the column's.
+    A trigger is about its table, as an index is where it is made, and a comment on a column about the column's.
     """
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
@@ -34,7 +34,8 @@ def name_of_target(sql: str) -> tuple[str, ...] | None:
                 start = index
                 break
     at = start_of_target(lexemes, start)
-    if words[:1] == ["CREATE"] and "INDEX" in words[1:at] and "ON" in words[at:]:
+    is_index = words[:1] == ["CREATE"] and "INDEX" in words[1:at]
+    if (is_index or "TRIGGER" in words[1:at]) and "ON" in words[at:]:
         at = words.index("ON", at) + 1
     found = name_at(lexemes, at)
     if found is None:

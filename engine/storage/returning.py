@@ -44,6 +44,11 @@ class Texts:
 texts = Texts()
 
 
+def as_arrow(_: Sequence[Column]) -> bool:
+    """Wants rows as Arrow, whatever their types: they are to go back into DuckDB."""
+    return True
+
+
 class Kept:
     """Rows as Arrow. One of them is passed on as a row of three: this, its number, and the value of its last column.
 
@@ -75,7 +80,7 @@ def run_returning(
         return _columns(connection), duck.guarded(connection.fetchall, sql)
     relation = duck.relation(connection, sql, parameters, parsed)
     columns = _columns(relation)
-    types = any(INEXACT.search(column.type) for column in columns) and wants(columns)
+    types = (wants is as_arrow or any(INEXACT.search(column.type) for column in columns)) and wants(columns)
     if not types:
         return columns, duck.guarded(relation.fetchall, sql)
     if types is not True:

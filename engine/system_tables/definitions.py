@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ..coordination.cluster_settings import replicas_of
-from ..gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline
+from ..gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline, triggers
 from ..sql.declared_types import POSTGRESQL, declared_types, redeclared
 from ..types import Row
 from .grouped import clause_of
@@ -33,7 +33,7 @@ def _definitions(gateway: Gateway) -> list[Row]:
     with outline(gateway, _NAME) as made:
         definitions = made.made + comments(gateway, made.connection)
     texts = [(one, _statement(gateway, one)) for one in definitions]
-    texts += [(one, f"{one.sql};") for one in foreign_keys(gateway)]
+    texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
     texts += [(view, left_out(view)) for view in made.missing]
     return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
 
@@ -72,10 +72,11 @@ TABLES = (
             Shown(
                 "kind",
                 "VARCHAR",
-                "`schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment` or `foreign key`",
+                "`schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `foreign key` or"
+                " `trigger`",
             ),
             Shown("schema_name", "VARCHAR", "where it is"),
-            Shown("name", "VARCHAR", "its name; of an index, that of the table"),
+            Shown("name", "VARCHAR", "its name; of an index or a trigger, that of the table"),
             Shown("sql", "VARCHAR", "the statement"),
         ),
         _rows,

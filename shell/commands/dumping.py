@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
 
-_FOREIGN_KEY = "foreign key"
-"""The kind of such statements in `duckraft.definitions`."""
+_BEHIND_ROWS = ("foreign key", "trigger")
+"""The kinds of statements in `duckraft.definitions` that come behind the rows."""
 
 
 _TEXTS = '"dumped texts"'
@@ -33,15 +33,15 @@ _OVER_GROUPS = re.compile(r" ON GROUPS \([^()]*\);$")
 
 def _print_schema(shell: Interpreter, words: list[str]) -> None:
     with shell.output.as_one_result():
-        _, foreign_keys = _print_definitions(shell, words)
-        for sql in foreign_keys:
+        _, later = _print_definitions(shell, words)
+        for sql in later:
             shell.output.text(sql)
 
 
 def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple[str, str]], list[str]]:
     """Print the statements that make what a pattern means, or everything.
 
-    Returns schemas and names of the tables, and the statements that add foreign keys, which come behind the rows.
+    Returns schemas and names of the tables, and the statements that come behind the rows.
     """
     condition = matching(words[0], "schema_name", "name") if words else "true"
     found = shell.query(
@@ -50,20 +50,20 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
     if words and not found:
         raise CommandError(f"there is nothing called {words[0]}")
     for kind, *_, sql in found:
-        if kind != _FOREIGN_KEY:
+        if kind not in _BEHIND_ROWS:
             shell.output.text(str(sql))
     # Once a transaction has read tables over groups, it can read no others.
     groups_last = sorted(found, key=lambda row: _OVER_GROUPS.search(str(row[-1])) is not None)
     tables = [(schema, name) for kind, schema, name, _ in groups_last if kind == "table"]
-    return tables, [str(sql) for kind, *_, sql in found if kind == _FOREIGN_KEY]
+    return tables, [str(sql) for kind, *_, sql in found if kind in _BEHIND_ROWS]
 
 
 def _dump(shell: Interpreter, words: list[str]) -> None:
     with shell.output.as_one_result(), _at_one_moment(shell), _as_inserts(shell):
-        tables, foreign_keys = _print_definitions(shell, words)
+        tables, later = _print_definitions(shell, words)
         for schema, name in tables:
             _dump_rows(shell, schema, name)
-        for sql in foreign_keys:
+        for sql in later:
             shell.output.text(sql)
 
 

@@ -11,7 +11,7 @@ Leaves to others: bringing the rows to the shards (`staged_change.py`), MERGE's 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ...catalog.model import Table
 from ...errors import NoShardError, Notice, NotSupportedError, ProgrammingError
@@ -21,14 +21,14 @@ from ...gateway.gateway import Gateway
 from ...results.result import Result
 from ...sharding import SpreadStrategy
 from ...sql.change import Action, ChangeParts, takes_all_columns, unqualified
-from ...sql.lexer import Kind, significant
+from ...sql.lexer import significant
 from ...sql.reader import Piece
 from ...storage import duck
 from ...storage.settings import Settings
 from ...types import Parameters, quote_identifier
 from .bare_names import with_qualifiers
 from .columns import Described, Insertable, column_of, described_columns, row_count, stand_in
-from .identity import ROW, Identity, identity_of, old_name
+from .identity import ROW, SEEN, Identity, identity_of, old_name
 from .job import no_shard
 from .replaying import settings_for
 from .staged_change import (
@@ -126,6 +126,7 @@ def target_of(
     described = described_columns(gateway, table)
     # Conditions that no shard can meet are still judged, by one that then finds no row.
     identity = identity_of(gateway, table, [one.column for one in described.insertable])
+    identity = replace(identity, by_number="rowid" in text.lower())
     alias = parts.alias or table.name
     settings = settings_for(gateway, connections, table)
     target = Target(table, alias, tuple(shards) or (0,), described, identity, settings, text, parts)
@@ -151,8 +152,13 @@ def _judge(connections: SessionConnections, target: Target, parameters: Paramete
         check(connection, Composed(tuple(pieces)), parameters)
 
 
-def change_rows(connections: SessionConnections, target: Target, parameters: Parameters) -> Result:
-    """Run an UPDATE or DELETE. Raises errors.Error; then no shard has changed."""
+def change_rows(
+    connections: SessionConnections, target: Target, parameters: Parameters, old_rows: str = ""
+) -> Result:
+    """Run an UPDATE or DELETE. Raises errors.Error; then no shard has changed.
+
+    old_rows: a table of the gateway's connection that gets the rows which change, as they were.
+    """
     (clause,) = target.parts.clauses
     values: tuple[Assigned, ...] = ()
     if clause.action is Action.UPDATE:
@@ -166,7 +172,7 @@ def change_rows(connections: SessionConnections, target: Target, parameters: Par
         parts.prefix,
         Piece(f"SELECT {distinct}{row_columns(target, '0')}", None),
         *(piece for value in values for piece in value_column(target, 0, value)),
-        *old_values(target, [computed]),
+        *old_values(target, [computed], is_whole=bool(old_rows)),
         Piece(f" FROM ({numbered}) AS {quote_identifier(target.alias)}", None),
     ]
     if parts.source is not None:
@@ -175,7 +181,11 @@ def change_rows(connections: SessionConnections, target: Target, parameters: Par
         rows += [Piece(" WHERE (", None), *target.own(parts.condition), Piece("\n)", None)]
     with staging_table(connections.gateway) as stage:
         stage_rows(connections, target, [computed], rows, stage, parameters)
-        return carry(connections, target, [computed], stage, parameters)
+        result = carry(connections, target, [computed], stage, parameters)
+        if old_rows:
+            old = ", ".join(old_name(column.name) for column in target.table.columns)
+            duck.execute(connections.gateway, f"INSERT INTO {old_rows} SELECT {old} FROM {stage}")
+        return result
 
 
 def carry(
@@ -280,12 +290,21 @@ def value_column(target: Target, number: int, value: Assigned, step: Sequence[Pi
     ]
 
 
-def old_values(target: Target, computed: Sequence[Computed]) -> list[Piece]:
-    """The columns with the row as it was: what says which row it is, and all of it if a step may take it elsewhere."""
+def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool = False) -> list[Piece]:
+    """The columns with the row as it was: what says which row it is, and all of it if a step may take it elsewhere.
+
+    is_whole: all of it anyway, with what is generated.
+    """
     moves = any(one.step.moves for one in computed)
     names = tuple(one.column.name for one in target.columns) if moves else target.identity.names
+    if is_whole:
+        names = tuple(column.name for column in target.table.columns)
     alias = quote_identifier(target.alias)
-    return [Piece(f", {alias}.{quote_identifier(name)} AS {old_name(name)}", None) for name in names]
+    seen = [Piece(f", {alias}.{ROW} AS {SEEN}", None)] if target.identity.by_number else []
+    return [
+        *seen,
+        *(Piece(f", {alias}.{quote_identifier(name)} AS {old_name(name)}", None) for name in names),
+    ]
 
 
 def _key_columns(table: Table, step: Step) -> list[str]:
@@ -350,20 +369,19 @@ def _changes(computed: Sequence[Computed]) -> str:
 
 
 def _check_no_row_numbers(target: Target) -> None:
-    """Refuse what would see DuckDB's row numbers, or the columns that we put beside the user's."""
+    """Refuse what would see the row numbers of a shard, or the columns that we put beside the user's."""
     names = [column.name for column in target.table.columns]
     if any(name.lower() == "rowid" for name in names):
         raise NotSupportedError(
             f'"{target.table.name}" has a column called rowid: its rows cannot be told apart by number',
             hint="Rename the column, or change the rows by conditions on one table and on its shard key.",
         )
-    text = target.text[: target.parts.target_start] + target.text[target.parts.target_end :]
-    for lexeme in significant(text):
-        if lexeme.kind in (Kind.WORD, Kind.QUOTED) and lexeme.identifier.lower() == "rowid":
-            raise NotSupportedError(
-                "rowid numbers the rows of a shard, not those of a table",
-                hint="Name the rows by a key of the table.",
-            )
+    returned = significant(target.parts.returning.text) if target.parts.returning is not None else []
+    if len(target.table.placements) > 1 and any(one.identifier.lower() == "rowid" for one in returned):
+        raise NotSupportedError(
+            "RETURNING cannot give the rowid of a table with several shards",
+            hint="Have it give a key of the table.",
+        )
     for piece in _expressions(target.parts):
         if takes_all_columns(piece.text, target.alias, names):
             raise NotSupportedError(

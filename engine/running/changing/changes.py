@@ -2,35 +2,102 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from ...errors import NotSupportedError
 from ...results.result import Result
-from ...sql.change import changes_within
+from ...sql.classify import StatementKind
 from ...sql.isolation import Isolation
 from ...sql.statement import Statement
+from ...sql.target import name_of_target
+from ...sql.within import changes_within
+from ...storage.returning import WantsExact
 from ...system_tables.filling import fill_system_tables
 from ...types import Parameters
 from ..context import Context
 from ..reading.own_rows import changing_own
+from ..reading.row_numbers import numbered
+from .temporary import is_about_temporary
 
 if TYPE_CHECKING:
     from ...gateway.connections.write_target import WriteTarget
 
+_RUN_NOTHING = frozenset({StatementKind.PREPARED, StatementKind.CREATE_DEFINITION})
+"""Kinds that only keep the statement which they have in them."""
+
 
 def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM."""
-    sql = statement.text
-    from . import dml  # Late, as all of these: they need the planner.
+    """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM, with the triggers that it fires."""
+    from .events import has_triggers  # Late, as all of these: they need the planner.
     from .shapes import WriteShapes
-    from .targets import WriteTargets
-    from .whole import exactly, wants_exact
 
+    sql = statement.text
     fill_system_tables(context.gateway, sql)
     with context.connections.transactions.changing(sql) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
         context.connections.transactions.lock_catalog()
+        if not has_triggers(context.gateway, statement):
+            result = _run(context, statement, parameters)
+            if not context.has_own_macros:
+                context.gateway.shared(WriteShapes).learn(sql, parameters)
+            return result
+        if transaction.implicit:
+            transaction.is_counted = False  # Another one takes its place.
+    from .firing import fire
+
+    return fire(context, statement, parameters, _step)
+
+
+def has_changes_within(context: Context, statement: Statement) -> bool:
+    """Whether a statement has changes in a WITH that DuckDB cannot make itself: it changes a table of the catalog."""
+    sql = statement.text
+    found = [sql[one.start : one.end] for one in changes_within(sql)]
+    if not found or statement.kind in _RUN_NOTHING:
+        return False
+    names = [name_of_target(text) for text in (*found, sql) if not is_about_temporary(context, text)]
+    return any(name and context.gateway.find_table(name) is not None for name in names)
+
+
+def change_within(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    run: Callable[[Statement, Parameters], Result],
+) -> Result:
+    """Run a statement that `has_changes_within`. run: runs what is left of it without them."""
+    from .firing import run_within
+
+    return run_within(context, statement, parameters, _step, run)
+
+
+def _step(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    wants: WantsExact | None = None,
+    old_rows: str = "",
+) -> Result:
+    """Run one of several changes of a statement, as `steps.Step` says."""
+    fill_system_tables(context.gateway, statement.text)
+    return _run(context, statement, parameters, wants, old_rows)
+
+
+def _run(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    wants: WantsExact | None = None,
+    old_rows: str = "",
+) -> Result:
+    """Run a change in the transaction that is open, which keeps the definitions. It fires nothing."""
+    from . import dml
+    from .targets import WriteTargets
+    from .whole import exactly, wants_exact
+
+    sql = statement.text
+    with context.connections.transactions.changing(sql) as transaction:
+        transaction.check_may_write(statement.kind.value.upper())
         targets = context.gateway.shared(WriteTargets).of(statement, parameters)
         context.execution.shards = {shard for target in targets for shard in target.shards}
         if transaction.isolation is Isolation.SERIALIZABLE or (
@@ -39,13 +106,12 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
             _lock_read(context, sql, targets)
         context.connections.transactions.lock(targets)
         table = targets[0].table if targets else None
-        context.connections.wants_exact = wants_exact(context.wants_returned, sql, table)
+        exact = context.connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
         with changing_own(context):
-            result = dml.run(context.gateway, context.connections, statement, parameters, targets)
+            worded = statement.in_words(numbered(context.gateway, context.connections, sql))
+            result = dml.run(context.gateway, context.connections, worded, parameters, targets, old_rows)
         context.connections.transactions.keys.check(check for target in targets for check in target.checks)
-        if not context.has_own_macros:
-            context.gateway.shared(WriteShapes).learn(sql, parameters)
-        return result if context.connections.wants_exact is None else exactly(result)
+        return result if exact is None or wants is not None else exactly(result)
 
 
 def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:
@@ -62,10 +128,5 @@ def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> No
 
 def check_none_within(context: Context, sql: str) -> None:
     """Raise NotSupportedError for a common table expression that changes a table of the catalog."""
-    for name, offset in changes_within(sql):
-        if context.gateway.find_table(name) is not None:
-            raise NotSupportedError(
-                f'a WITH that changes "{name[-1]}" is not supported on a sharded table',
-                hint="Send the change as a statement of its own, with RETURNING, and use its rows in the next one.",
-                position=offset + 1,
-            )
+    if has_changes_within(context, Statement(sql)):
+        raise NotSupportedError("a WITH that changes a sharded table is not supported here")

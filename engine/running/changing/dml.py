@@ -58,8 +58,12 @@ def run(
     statement: Statement,
     parameters: Parameters,
     targets: Sequence[WriteTarget],
+    old_rows: str = "",
 ) -> Result:
-    """Run a statement that changes data. targets: what it can write, which is locked. Raises errors.Error."""
+    """Run a statement that changes data. targets: what it can write, which is locked. Raises errors.Error.
+
+    old_rows: a table of the gateway's connection that gets the rows which an UPDATE changes, as they were.
+    """
     sql = statement.text
     match statement.kind:
         case StatementKind.INSERT:
@@ -70,7 +74,7 @@ def run(
         case StatementKind.TRUNCATE:
             return _truncate(gateway, connections, sql)
         case _:
-            return _change(gateway, connections, sql, parameters, statement.kind.value.upper())
+            return _change(gateway, connections, sql, parameters, statement.kind.value.upper(), old_rows)
 
 
 def routes_of_change(
@@ -157,19 +161,24 @@ class PlannedChange:
 
 
 def _change(
-    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters, verb: str
+    gateway: Gateway,
+    connections: SessionConnections,
+    sql: str,
+    parameters: Parameters,
+    verb: str,
+    old_rows: str,
 ) -> Result:
     planned = planned_change(gateway, sql, parameters)
     if planned is None:
         return _elsewhere(gateway, connections, sql, parameters, verb)
-    if planned.across is None and not _reads_changed_reference(connections, planned):
+    if planned.across is None and not old_rows and not _reads_changed_reference(connections, planned):
         return _alone(gateway, connections, planned, sql, parameters)
     check_parameters(planned.text, parameters)
     with numbered_from(sql):
         target = _judged_target(gateway, connections, planned, parameters)
         if verb == "MERGE":
             return merge(connections, target, parameters)
-        return change_rows(connections, target, parameters)
+        return change_rows(connections, target, parameters, old_rows)
 
 
 def _reads_changed_reference(connections: SessionConnections, planned: PlannedChange) -> bool:

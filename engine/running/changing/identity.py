@@ -21,6 +21,9 @@ from ...types import Column, quote_identifier
 ROW = '"duckraft row"'
 """The column with DuckDB's number of a row on its shard."""
 
+SEEN = '"duckraft seen"'
+"""The staged column with the number under which the gateway has seen a row."""
+
 _OCCURRENCE = '"duckraft occurrence"'
 _EQUAL_IS_SAME = re.compile(
     r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)|BOOLEAN|BLOB|BIGNUM|BIT|UUID|DATE|TIME"
@@ -33,17 +36,25 @@ _EQUAL_IS_SAME = re.compile(
 class Identity:
     """The columns that say which row is meant. unique: no two rows of a shard have the same values in them.
 
-    collated: VARCHAR columns may have a collation.
+    collated: VARCHAR columns may have a collation. by_number: the statement tells rows that are alike by rowid, so
+    of these the ones change that have the numbers in SEEN, where a copy has them so.
     """
 
     columns: tuple[Column, ...]
     unique: bool
     collated: bool
+    by_number: bool = False
 
     @property
     def names(self) -> tuple[str, ...]:
         """Their names."""
         return tuple(column.name for column in self.columns)
+
+    @property
+    def staged(self) -> list[tuple[str, str]]:
+        """(name, type) of the staged columns by which `located` finds a row."""
+        old = [(old_name(column.name), column.type) for column in self.columns]
+        return [*old, (SEEN, "BIGINT")] if self.by_number else old
 
 
 def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) -> Identity:
@@ -75,8 +86,12 @@ def located(identity: Identity, source: str, target: str, changing: str) -> str:
         )
         return f"SELECT given.*, here.rowid AS {ROW} FROM {source} given LEFT JOIN {target} here ON {same}"
     values = _Values.of(identity)
-    given = _numbered("given", f"{source} given", [changing, *values.given_equal, *values.given_exact])
-    here = _numbered("here", "alike here", [*values.here_equal, *values.here_exact])
+    is_other = f"here.{ROW} NOT IN (SELECT {SEEN} FROM given WHERE {SEEN} IS NOT NULL)"
+    orders = (f"given.{SEEN}", f"{is_other}, here.{ROW}") if identity.by_number else ("", "")
+    given = _numbered(
+        "given", f"{source} given", [changing, *values.given_equal, *values.given_exact], orders[0]
+    )
+    here = _numbered("here", "alike here", [*values.here_equal, *values.here_exact], orders[1])
     names = ", ".join(map(quote_identifier, identity.names))
     ctes = (
         f"WITH given AS MATERIALIZED ({given}),"
@@ -141,9 +156,10 @@ def _none_distinct(given: Sequence[str], here: Sequence[str]) -> str:
     return " AND ".join(f"{one} IS NOT DISTINCT FROM {other}" for one, other in zip(given, here, strict=True))
 
 
-def _numbered(name: str, relation: str, values: Sequence[str]) -> str:
-    """A query for the rows of a relation, those that are alike in some values numbered."""
-    occurrence = f"system.main.row_number() OVER (PARTITION BY {', '.join(values)}) AS {_OCCURRENCE}"
+def _numbered(name: str, relation: str, values: Sequence[str], order: str = "") -> str:
+    """A query for the rows of a relation, those that are alike in some values numbered. order: of these, if any."""
+    ordered = f" ORDER BY {order}" if order else ""
+    occurrence = f"system.main.row_number() OVER (PARTITION BY {', '.join(values)}{ordered}) AS {_OCCURRENCE}"
     return f"SELECT {name}.*, {occurrence} FROM {relation}"
 
 

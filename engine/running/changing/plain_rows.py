@@ -29,6 +29,7 @@ from ...sql.insert import parse_insert
 from ...transactions.memtable import PlainRow, PlainTable
 from ...types import Column, quote_identifier
 from .columns import described_columns
+from .events import TableTriggers
 from .targets import WriteTargets
 
 _BITS = {"TINYINT": 7, "SMALLINT": 15, "INTEGER": 31, "BIGINT": 63}
@@ -135,6 +136,8 @@ class PlainTargets:
             return None
         table = self._gateway.find_table(parts.name)
         if table is None or table.is_reference or self._gateway.shared(WriteTargets).is_linked(table):
+            return None
+        if table.key in self._gateway.shared(TableTriggers).by_table():
             return None
         described = described_columns(self._gateway, table)
         if described.generated or any(one.default is not None for one in described.insertable):

@@ -21,6 +21,7 @@ from ...errors import invariant
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.recording import CHANGE, work
+from ...planner.row_numbers import number_sql
 from ...results.result import Result
 from ...shards.names import shard_table
 from ...sql.change import Action
@@ -89,12 +90,16 @@ def value_name(step: int, column: str) -> str:
 
 
 def numbered_rows(connections: SessionConnections, table: Table, shards: Sequence[int]) -> str:
-    """A query for the rows of these shards of a table, with SHARD and ROW beside its columns. Raises errors.Error."""
+    """A query for the rows of these shards of a table, with SHARD, ROW and rowid beside its columns.
+
+    Raises errors.Error.
+    """
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     parts = []
     for shard in shards:
         rows, number = connections.transactions.numbered(table, shard)
-        parts.append(f"SELECT {shard} AS {SHARD}, {number} AS {ROW}, {columns} FROM {rows}")
+        numbers = f"{shard} AS {SHARD}, {number} AS {ROW}, {number_sql(shard, number)} AS rowid"
+        parts.append(f"SELECT {numbers}, {columns} FROM {rows}")
     return " UNION ALL ".join(parts)
 
 
@@ -167,7 +172,7 @@ class _Carrier:
         """Take away the rows that belong elsewhere."""
         change = self._change
         own = f"{SHARD} = {shard} AND {PLACE} <> {shard}"
-        old = [(old_name(column.name), column.type) for column in change.identity.columns]
+        old = change.identity.staged
         self._run(shard, own, [(STEP, "INTEGER"), *old], lambda source: _leave_sql(change, shard, source))
 
     def stay(self, shard: int) -> None:
@@ -175,7 +180,7 @@ class _Carrier:
         change = self._change
         own = f"{PLACE} = {shard} AND ({SHARD} IS NULL OR {SHARD} = {shard})"
         columns = [(STEP, "INTEGER")]
-        columns += [(old_name(column.name), column.type) for column in change.identity.columns]
+        columns += change.identity.staged
         columns += [
             (value_name(step.number, name), column_of(change.table, name).type)
             for step in change.steps

@@ -82,6 +82,8 @@ def hides(context: Context, sql: str) -> bool:
 
 def check_names_no_temporary(context: Context, statement: Statement) -> None:
     """Raise NotSupportedError for a lasting view or macro over a relation that means another one in this session."""
+    if statement.object_kind == "TRIGGER":
+        return  # Its body is looked at whenever it fires.
     sql = statement.text
     schema, last = context.gateway.schema_and_name(object_name(sql, statement.object_kind))
     definition = Definition(definition_kind(sql, statement.object_kind), schema, last, sql)
@@ -133,7 +135,7 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
         return stream(context, connection, sql, parameters)
     if len(one_by_one(sql)) > 1:
         raise _unclear()
-    if statement.kind in _NATIVE and is_about_temporary(context, sql):
+    if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(context, sql):
         verb = statement.kind.value.upper()
         if statement.kind not in _CHANGES:
             duck.execute(connection, sql, parameters)

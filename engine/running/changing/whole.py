@@ -7,6 +7,7 @@ is passed on as where it is, until `exactly` makes a result of all.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from ...catalog.model import Table
 from ...gateway.composed import Composed, execute_whole, in_statement
@@ -17,7 +18,10 @@ from ...results.row_source import ARROW_BATCH_ROWS
 from ...sql.lexer import Kind, significant
 from ...storage import duck
 from ...storage.returning import INEXACT, Kept, run_returning
-from ...types import Parameters
+from ...types import Parameters, Row
+
+if TYPE_CHECKING:
+    import pyarrow as pa
 
 
 def run_whole(
@@ -71,21 +75,27 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
 def exactly(result: Result) -> Result:
     """The result of a change, whose rows come as Arrow if they were kept so."""
     rows = result.fetchall()
-    if not rows or not isinstance(rows[0][0], Kept):
+    whole = kept_table(rows, [column.name for column in result.columns])
+    if whole is None:
         return Result(result.columns, result.tag, rows=rows, rowcount=result.rowcount)
-    import pyarrow as pa
-
     from ...results.arrow import ArrowRows
+
+    batches = ArrowRows(whole.schema, iter(whole.to_batches(ARROW_BATCH_ROWS)))
+    return Result(result.columns, result.tag, rowcount=result.rowcount, arrow=batches)
+
+
+def kept_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
+    """The rows of a change as one table with these columns, if they were kept as Arrow; None if there are none."""
+    if not rows or not isinstance(rows[0][0], Kept):
+        return None
+    import pyarrow as pa
 
     starts: dict[Kept, int] = {}
     count = 0
     for kept in dict.fromkeys(row[0] for row in rows):
         starts[kept] = count
         count += kept.table.num_rows
-    names = [column.name for column in result.columns]  # A mark behind them has done its work.
+    # A mark behind the columns has done its work.
     whole = pa.concat_tables([kept.table.select(range(len(names))) for kept in starts]).rename_columns(names)
     places = [starts[row[0]] + row[1] for row in rows]
-    if places != list(range(count)):
-        whole = whole.take(pa.array(places))
-    batches = ArrowRows(whole.schema, iter(whole.to_batches(ARROW_BATCH_ROWS)))
-    return Result(result.columns, result.tag, rowcount=result.rowcount, arrow=batches)
+    return whole if places == list(range(count)) else whole.take(pa.array(places))

@@ -6,16 +6,19 @@ Promises: a statement that raises leaves the catalog, the shards and the gateway
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...results.result import Result
 from ...sql.classify import StatementKind
+from ...sql.clauses import parse_create_table
 from ...sql.lexer import significant
 from ...sql.several import dropped_names
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import Parameters, quote_identifier
+from ..reading.row_numbers import numbered
 from .alter import alter
 from .comments import comment_on
 from .indexes import create_index, drop_index
@@ -23,6 +26,7 @@ from .objects import create_definition, drop_definition
 from .schemas import drop_schema
 from .sequences import create_sequence, drop_sequence
 from .tables import create_table, drop_tables
+from .triggers import define_trigger, following_triggers
 
 
 def run(
@@ -32,12 +36,21 @@ def run(
     parameters: Parameters,
 ) -> Result:
     """Run a statement that changes definitions. The caller holds the write lock. Raises errors.Error."""
+    if statement.object_kind == "TRIGGER":
+        return define_trigger(gateway, connections, statement)
+    with nullcontext() if statement.is_temporary else following_triggers(gateway, statement):
+        return _run(gateway, connections, statement, parameters)
+
+
+def _run(
+    gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters
+) -> Result:
     sql = statement.text
     if statement.kind is StatementKind.CREATE_DEFINITION or statement.is_temporary:
         gateway.sequences.note_definition(sql)
     match statement.kind:
         case StatementKind.CREATE_TABLE:
-            return create_table(gateway, connections, sql, parameters)
+            return create_table(gateway, connections, _numbered(gateway, connections, sql), parameters)
         case StatementKind.CREATE_DEFINITION:
             return create_definition(gateway, connections, statement, parameters)
         case StatementKind.CREATE_INDEX:
@@ -50,6 +63,15 @@ def run(
             return alter(gateway, connections, sql)
         case _:
             return _drop(gateway, connections, sql, statement.object_kind, if_exists=statement.if_exists)
+
+
+def _numbered(gateway: Gateway, connections: SessionConnections, sql: str) -> str:
+    """A CREATE TABLE whose query has the rowids of the tables that it reads."""
+    parts = parse_create_table(sql) if "rowid" in sql.lower() else None
+    if parts is None or parts.query is None:
+        return sql
+    start = sql.rindex(parts.query)
+    return sql[:start] + numbered(gateway, connections, parts.query) + sql[start + len(parts.query) :]
 
 
 def _drop(

@@ -27,6 +27,7 @@ from ...gateway.outline import (
     loading,
     outline,
     scratch,
+    triggers,
     written_outline,
 )
 from ...results.result import Result
@@ -44,7 +45,16 @@ from ...system_tables.grouped import clause_of
 from ...types import Parameters, quote_identifier, quote_string
 from ..context import Context
 from .copying_databases import copy_database
-from .importing import EXACT, EXACT_MARK, LOAD, SCHEMA, import_database, key_comment, type_comment
+from .importing import (
+    EXACT,
+    EXACT_MARK,
+    LOAD,
+    SCHEMA,
+    import_database,
+    key_comment,
+    trigger_comment,
+    type_comment,
+)
 from .rows_of_groups import one_moment, rows_of
 
 _MARK = re.compile(r"\*(?=/)|/(?=\*)")
@@ -121,7 +131,8 @@ def _export(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
             )
         )
         keys = "".join(key_comment(key.sql) for key in foreign_keys(context.gateway))
-        (folder / SCHEMA).write_text(_with_clauses(context, schema) + said + missing + keys)
+        fired = "".join(trigger_comment(trigger.sql) for trigger in triggers(context.gateway))
+        (folder / SCHEMA).write_text(_with_clauses(context, schema) + said + missing + keys + fired)
     return Result((), "EXPORT")
 
 

@@ -8,13 +8,14 @@ Leaves to others: writing exports (`exporting.py`).
 
 from __future__ import annotations
 
+import json
 import re
 import uuid
 from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import PurePath
 
-from ...errors import Error, NotSupportedError, OperationalError
+from ...errors import DataError, Error, Notice, NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.composed import at_position
 from ...gateway.outline import loading
 from ...results.result import Result
@@ -43,6 +44,7 @@ _LISTING_SHARDS = ("SHARD BY RANGE", "SHARD BY DIRECTORY")
 """Such tables may have too few shards for more groups than they had."""
 _TYPE = re.compile(r"/\* duckraft type: (\S+) \*/ [^/]* /\*\*/")
 _KEY = re.compile(r"/\* duckraft key: (.*?) \*/\n", re.DOTALL)
+_TRIGGER = re.compile(r'^/\* duckraft trigger: (".*") \*/\n', re.MULTILINE)
 _MISSING = ("42P01", "42883")
 """Of errors about a relation or a function that is not there."""
 _MAKING = frozenset(
@@ -68,8 +70,9 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
     loads = [(statement, loading(statement.text)) for statement in split_script(load).all_statements()]
     keys = _KEY.findall(schema)
     keys_later = {_place(name_of_target(key) or ("",)) for key in keys}
+    bare = _TRIGGER.sub("", _KEY.sub("", schema))
     with all_or_nothing(context) as made:
-        run_schema(context, _KEY.sub("", schema), made, keys_later, may_spread=_may_spread(schema))
+        run_schema(context, bare, made, keys_later, may_spread=_may_spread(schema))
         # Rows for tables that were there before do not go with what is taken away: they are a transaction.
         tables = {_place(name) for kind, name in made if kind == "TABLE"}
         for statement, parts in loads:
@@ -87,12 +90,30 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
                 raise
             _run(context, "COMMIT")
         run_all(context, keys)
+        for text in _TRIGGER.findall(schema):
+            _make_trigger(context, text)
     return Result((), "IMPORT")
 
 
+def _make_trigger(context: Context, text: str) -> None:
+    """Make one, of the text in its comment. One whose body no longer fits its tables must not keep the rows away."""
+    try:
+        sql = json.loads(text)
+    except ValueError:
+        raise DataError(f"{SCHEMA} has a trigger that cannot be read: {text}", sqlstate="22000") from None
+    try:
+        _run(context, sql)
+    except ProgrammingError as error:
+        context.notices.append(
+            Notice(f"a trigger was left out: {error.message}", sqlstate="01000", hint=sql, severity="WARNING")
+        )
+
+
 def _may_spread(schema: str) -> bool:
-    """Whether a `schema.sql` leaves it to this database where tables go: groups cannot have foreign keys."""
-    if _KEY.search(schema) or any(_GROUPS.search(clause) for clause in _CLAUSE.findall(schema)):
+    """Whether a `schema.sql` leaves it to this database where tables go: groups have no foreign keys or triggers."""
+    if _KEY.search(schema) or _TRIGGER.search(schema):
+        return False
+    if any(_GROUPS.search(clause) for clause in _CLAUSE.findall(schema)):
         return False
     return not any(lexeme.upper == "REFERENCES" for lexeme in significant(schema))
 
@@ -103,6 +124,12 @@ def key_comment(sql: str) -> str:
     Other databases go by the CREATE TABLE, which says less of the key.
     """
     return f"/* duckraft key: {sql.replace('*/', '* /')} */\n"
+
+
+def trigger_comment(sql: str) -> str:
+    """A line of `schema.sql` with the statement that makes a trigger, which only this IMPORT runs, behind the rows."""
+    text = json.dumps(sql).replace("/", "\\u002f")  # Nothing in it begins or ends a comment.
+    return f"/* duckraft trigger: {text} */\n"
 
 
 def type_comment(declared: str, duckdb: str) -> str:

@@ -16,6 +16,7 @@ from ...sql.isolation import Isolation
 from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
+from ...sql.within import changes_within
 from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...types import Parameters
@@ -97,6 +98,11 @@ def run(
     if not found:
         return None
     context.connections.transactions.check_usable()
+    if known is None and changes_within(statement.text):
+        raise NotSupportedError(
+            "a statement with a change in its WITH cannot use a table over groups",
+            hint="Send the change as a statement of its own, with RETURNING, and use its rows in the next one.",
+        )
     if known is None and (text := written_out(context.gateway, statement.text)) != statement.text:
         statement = statement.in_words(text)
     if statement.kind in _DEFINES:

@@ -11,7 +11,7 @@ from ...sql.classify import StatementKind
 from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...storage import duck
-from . import data, definitions, settings
+from . import data, definitions, settings, triggers
 from .checker import Checker
 from .refusals import denied
 from .uses import unreadable
@@ -70,7 +70,8 @@ def check_statement(context: Context, principal: Principal, statement: Statement
 
     Returns whether the answer holds for every session and every statement of its shape.
     """
-    check = _CHECKS.get(statement.kind)
+    is_trigger = statement.object_kind == "TRIGGER"
+    check = triggers.define_trigger if is_trigger else _CHECKS.get(statement.kind)
     if statement.kind in _FREE:
         return True
     if check is None:

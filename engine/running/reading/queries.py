@@ -26,7 +26,9 @@ from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
 from .memory import make_room
+from .own_rows import seeing_own
 from .readers import NODES, spread_of
+from .row_numbers import numbered
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -52,6 +54,10 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
         # Without the planner, which takes long to import.
         return stream(context, connection, sql, parameters)
     transaction = context.connections.transactions.explicit
+    text = numbered(context.gateway, context.connections, sql)
+    if text is not sql:
+        with at_position(None):
+            return _run_numbered(context, sql, text, parameters)
     if transaction is not None:
         return _run_within(context, transaction, sql, parameters)
     made = plan(context, sql, parameters)
@@ -62,6 +68,26 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
         result.close()
         result = _run(context, plan_anew(context, sql, parameters, prune=False), sql, parameters)
     return result
+
+
+def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters) -> Result:
+    """Run a query that names rowid. text: what it is over the committed rows."""
+    from ...planner.gather import over_views
+
+    transactions = context.connections.transactions
+    transactions.lock_catalog(reads=True)
+    made = over_views(text, context.gateway.catalog.version, "it names rowid")
+    _note(context, made, text)
+    if transactions.explicit is not None and transactions.explicit.isolation is Isolation.SERIALIZABLE:
+        transactions.lock_read(_tables_read(context, made, text))
+    if not transactions.writers():
+        return _run_attached(context, made, text, parameters)
+
+    def run() -> Result:
+        own = numbered(context.gateway, context.connections, sql)
+        return stream(context, context.connections.gateway, own, parameters)
+
+    return seeing_own(context, sql, run)
 
 
 def _run_within(context: Context, transaction: Transaction, sql: str, parameters: Parameters) -> Result:

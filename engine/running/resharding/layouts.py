@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from ...access.roles import RELATION
 from ...catalog.colocation import are_alike, colocated
 from ...catalog.grouped import ByGroup
 from ...catalog.model import Catalog, GroupedTable, Table
 from ...catalog.resharding import Layout, TableKey
+from ...catalog.triggers import triggers_of
 from ...errors import NotSupportedError, ProgrammingError
 from ...groups.steps import HOME
 from ...system_tables.grouped import clause_of
@@ -56,6 +58,16 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
     others = together(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
     if others:
         raise held_by_key(layout.tables[0], f'links it to "{others[0].name}", which is newer than the task')
+
+
+def check_triggers(gateway: Gateway, wanted: Layout) -> None:
+    """Raise NotSupportedError if tables that a trigger is on, or uses, would go to groups."""
+    leaving = {(RELATION, *table.key) for table in wanted.tables} if wanted.groups else set()
+    for trigger in triggers_of(gateway.catalog):
+        for _, _, name in sorted(leaving & {trigger.table, *trigger.definition.needs}):
+            raise NotSupportedError(
+                f'"{name}" cannot go to groups: {trigger} needs it here', hint="Drop the trigger first."
+            )
 
 
 def held_by_key(table: Table, why: str) -> NotSupportedError:

@@ -9,7 +9,6 @@ from duckraft.engine.sql.change import (
     ChangeParts,
     Match,
     Star,
-    changes_within,
     parse_change,
     relation_name,
     takes_all_columns,
@@ -188,17 +187,3 @@ def test_the_schema_in_front_of_the_table_is_left_out() -> None:
 def test_expressions_that_mean_all_columns(text: str, takes: bool) -> None:
     assert takes_all_columns(text, "T", ["a"]) == takes
     assert takes_all_columns("t + 1", "t", ["a", "T"]) is False
-
-
-@pytest.mark.parametrize(
-    ("text", "found"),
-    [
-        ("WITH x AS (DELETE FROM main.t RETURNING *) FROM x", [("main", "t")]),
-        ("WITH x AS MATERIALIZED (INSERT OR REPLACE INTO t VALUES (1)), y AS (UPDATE u SET a = 1) FROM x",
-         [("t",), ("u",)]),
-        ("WITH x AS (SELECT 1) UPDATE t SET a = (SELECT 1)", []),
-        ("UPDATE t SET a = 'AS (DELETE FROM t'", []),
-    ],
-)  # fmt: skip
-def test_changes_inside_a_with(text: str, found: list[tuple[str, ...]]) -> None:
-    assert [name for name, _ in changes_within(text)] == found

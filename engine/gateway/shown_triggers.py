@@ -1,0 +1,46 @@
+"""What `duckdb_triggers()` lists of ours: no DuckDB has these triggers, so a view has their rows as constants."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+from ..catalog.triggers import Trigger
+from ..types import quote_string
+from .fixed_names import SCHEMA
+from .home import HOME
+
+VIEW = f"{HOME}.{SCHEMA}.triggers"
+
+_FIRST_OID = 1 << 32
+"""Behind those of all that DuckDB has."""
+_TEXTS = (
+    "schema_name",
+    "trigger_name",
+    "table_name",
+    "action_timing",
+    "event_manipulation",
+    "for_each",
+    "sql",
+)
+_SHAPE = [{**dict.fromkeys(_TEXTS, "VARCHAR"), "columns": ["VARCHAR"], "trigger_oid": "BIGINT"}]
+
+
+def view_sql(triggers: Sequence[Trigger]) -> str:
+    """The statement that makes the view, with the columns that DuckDB does not have of the schemas."""
+    rows = [
+        {
+            "schema_name": one.definition.schema,
+            "trigger_name": one.parts.name,
+            "trigger_oid": _FIRST_OID + number,
+            "table_name": one.parts.table[-1],
+            "action_timing": one.parts.timing,
+            "event_manipulation": one.parts.event,
+            "columns": one.parts.columns,
+            "for_each": "ROW" if one.parts.for_each_row else "STATEMENT",
+            "sql": one.definition.shown,
+        }
+        for number, one in enumerate(sorted(triggers, key=lambda one: (one.table, one.parts.name.lower())))
+    ]
+    listed = f"system.main.from_json({quote_string(json.dumps(rows))}, {quote_string(json.dumps(_SHAPE))})"
+    return f"CREATE OR REPLACE VIEW {VIEW} AS SELECT unnest(one) FROM (SELECT unnest({listed}) AS one)"

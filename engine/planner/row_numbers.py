@@ -1,0 +1,131 @@
+"""`rowid`: a statement in words that number the rows of tables, where DuckDB numbers those of shards.
+
+A row's number is DuckDB's on its shard, plus `SHARD_STEP` for each shard before it. Numbers without gaps would be
+nearer to those of one DuckDB, but every insert would give them to other rows than those of which they were read.
+Promises: `*` has no more columns than before. The table that a change is about is left as it is written.
+Leaves to others: where the rows of a shard are read from, and the numbers of that table (`running/changing/across.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from sqlglot import exp
+
+from ..catalog.model import Catalog, Table
+from ..errors import NotSupportedError
+from ..sql.reader import Reader
+from ..types import quote_identifier
+from .analysis import Analysis, TableRef, analyse
+
+SHARD_STEP = 10**12
+"""The numbers of 4,096 shards stay below 2**53, and below those that DuckDB gives rows that are not committed."""
+
+Numbered = Callable[[Table, int], tuple[str, str]]
+"""For a shard of a table: the relation with its rows, and the column of that with DuckDB's numbers."""
+_Edit = tuple[int, int, str]
+"""A span of the text, and what is to stand there."""
+
+
+def number_sql(shard: int, number: str) -> str:
+    """SQL for the rowid of a row of a shard. number: SQL for DuckDB's."""
+    return f"{number} + {shard * SHARD_STEP}" if shard else number
+
+
+def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered) -> str:
+    """The statement with a subquery in the place of each table whose rowid it may mean; else the same text.
+
+    Raises NotSupportedError where the column of that subquery would show.
+    """
+    analysis = analyse(text, catalog, must=True)
+    refs = [] if analysis is None else _numbered_refs(analysis)
+    if analysis is None or not refs:
+        return text
+    edits = [(ref.start, ref.end, _subquery(ref, numbered)) for ref in refs]
+    for scope in {id(ref.scope): ref.scope for ref in refs}.values():
+        edits += _hiding(Reader(text), scope, [ref for ref in refs if ref.scope is scope])
+    for start, end, words in sorted(edits, reverse=True):
+        text = text[:start] + words + text[end:]
+    return text
+
+
+def _numbered_refs(analysis: Analysis) -> list[TableRef]:
+    """The tables that each `rowid` may be of: those of the nearest FROM around it that has some."""
+    root = analysis.root
+    target = root.this.this if isinstance(root.this, exp.Schema) else root.this
+    found: dict[TableRef, None] = {}
+    for name in root.find_all(exp.Identifier):
+        if name.name.lower() != "rowid" or not isinstance(name.parent, exp.Column | exp.Join):
+            continue
+        qualifier = name.parent.table.lower() if isinstance(name.parent, exp.Column) else ""
+        around: exp.Expr | None = name.parent
+        refs: list[TableRef] = []
+        while around is not None and not refs:
+            refs = [ref for ref in analysis.refs_of(around) if qualifier in ("", ref.name.lower())]
+            around = around.parent
+        found |= dict.fromkeys(refs)
+    return [
+        ref
+        for ref in found
+        if ref.node is not target and all(column.name.lower() != "rowid" for column in ref.table.columns)
+    ]
+
+
+def _subquery(ref: TableRef, numbered: Numbered) -> str:
+    columns = ", ".join(quote_identifier(column.name) for column in ref.table.columns)
+    parts = []
+    for shard in range(ref.table.strategy.shard_count):
+        rows, number = numbered(ref.table, shard)
+        parts.append(f"SELECT {columns}, {number_sql(shard, number)} AS rowid FROM {rows}")
+    alias = "" if ref.has_alias else f" AS {quote_identifier(ref.name)}"
+    return f"({' UNION ALL '.join(parts)}){alias}"
+
+
+def _hiding(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterator[_Edit]:
+    """What keeps the numbers of some tables of one FROM out of its stars."""
+    names = {ref.name.lower() for ref in refs}
+    columns = {column.name.lower() for ref in refs for column in ref.table.columns}
+    for node in scope.walk(prune=lambda node: node is not scope and isinstance(node, exp.Select)):
+        if _takes_all(node, names - columns):
+            raise NotSupportedError(
+                "rowid cannot be used beside a NATURAL JOIN, a PIVOT, a pattern of columns or a row as one value",
+                hint="Name the columns, or read rowid in a subquery of its own.",
+            )
+        if not isinstance(node, exp.Star) or isinstance(node.parent, exp.Count):
+            continue
+        qualifier = node.parent.table.lower() if isinstance(node.parent, exp.Column) else ""
+        meant = [ref for ref in refs if qualifier in ("", ref.name.lower())]
+        if meant and isinstance(scope, exp.Select):
+            yield _excluding(reader, node, meant)
+
+
+def _takes_all(node: exp.Expr, tables: set[str]) -> bool:
+    """Whether it may mean all columns of one of these tables, without a star."""
+    if isinstance(node, exp.Columns):
+        return not node.this.is_star
+    if isinstance(node, exp.Column):
+        return not node.table and node.name.lower() in tables
+    return isinstance(node, exp.Pivot) or (isinstance(node, exp.Join) and node.method.upper() == "NATURAL")
+
+
+def _excluding(reader: Reader, star: exp.Star, refs: Sequence[TableRef]) -> _Edit:
+    listed = ", ".join(f"{quote_identifier(ref.name)}.rowid" for ref in refs)
+    starts = [lexeme.start for lexeme in reader.lexemes]
+    if not star.meta.get("start"):  # A FROM without a SELECT.
+        table = starts.index(min(ref.start for ref in refs))
+        depths = reader.depths
+        at = next(
+            at
+            for at in range(table, -1, -1)
+            if reader.word(at) == "FROM" and depths[at] <= min(depths[at : table + 1])
+        )
+        return starts[at], starts[at], f"SELECT * EXCLUDE ({listed}) "
+    at = max(at for at, start in enumerate(starts) if start <= star.meta["start"])
+    if reader.word(at + 1) not in ("EXCLUDE", "EXCEPT") or not star.args.get("except_"):
+        end = reader.lexemes[at].end
+        return end, end, f" EXCLUDE ({listed}) "
+    first = reader.lexemes[at + 2]
+    if first.text == "(":
+        return first.end, first.end, f"{listed}, "
+    last = reader.lexemes[at + 4] if reader.symbol(at + 3) == "." else first
+    return first.start, last.end, f"({listed}, {reader.text[first.start : last.end]})"

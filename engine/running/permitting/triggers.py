@@ -1,0 +1,104 @@
+"""Triggers: who may make one, and with whose rights its body runs.
+
+Promises: a body does what the trigger's owner may at the moment when it fires, whoever's statement that is. Nothing
+temporary of that session takes the place of what the body names.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...access.principal import RolePrincipal
+from ...access.rights import Right, TableRight
+from ...access.roles import RELATION
+from ...catalog.triggers import TRIGGER, Trigger, kept_name
+from ...errors import NotSupportedError, ProgrammingError
+from ...sql.change import parse_change
+from ...sql.classify import StatementKind
+from ...sql.names import folded
+from ...sql.statement import Statement
+from ...sql.triggers import TriggerParts, parse_trigger, trigger_and_table
+from ...storage import duck
+from .checker import Checker
+from .judging import Judge
+from .refusals import denied
+from .uses import Uses, unreadable, uses_of_change, uses_of_merge
+
+if TYPE_CHECKING:
+    from ..context import Context
+
+_TEMPORARY = """
+    SELECT sequence_name FROM system.main.duckdb_sequences() WHERE temporary
+    UNION ALL SELECT type_name FROM system.main.duckdb_types() WHERE database_name = 'temp' AND NOT internal
+"""
+
+
+def define_trigger(checker: Checker, statement: Statement) -> None:
+    """CREATE TRIGGER and DROP TRIGGER: for the owner of the table, who may do what the body does."""
+    found = trigger_and_table(statement.text)
+    if found is None:
+        raise unreadable()
+    name, table = found
+    judge = checker.judge
+    judge.owner(RELATION, table, must_exist=True)
+    if statement.kind is StatementKind.DROP:
+        return
+    parts = parse_trigger(statement.text)
+    if parts is None:
+        raise unreadable()
+    target = None if judge.is_temporary(table) else judge.target(RELATION, table)
+    if target is None:
+        # DuckDB would fire it, and nobody could ask then whether its owner still may.
+        raise denied("triggers on temporary tables, and in other databases, are for superusers")
+    judge.require(Right.DEFINE)
+    if statement.or_replace:  # Its owner stays, whose rights the new body would have.
+        judge.owner(TRIGGER, (target[1], kept_name(name, target[2])), is_made=True)
+    judge.check_lasting(_uses(checker.connection, parts))
+
+
+def check_may_fire(context: Context, trigger: Trigger) -> None:
+    """Raise errors.Error unless the body of a trigger may run in a session now."""
+    _check_hides_nothing(context, trigger)
+    gateway = context.gateway
+    catalog = gateway.catalog
+    owner = catalog.access.owners.get(trigger.definition.key, "")
+    if not owner or catalog.access.is_superuser(owner):
+        return
+    text = f"\0{trigger.definition.sql}"  # As no statement begins.
+    principal = RolePrincipal(catalog.access, owner)
+    if gateway.permissions.knows(principal.identity, text, catalog.version):
+        return
+    with gateway.asking(about_rows=False) as connection:
+        judge = Judge(
+            gateway, connection, gateway.permissions.native, principal, lambda _: Right.MONITOR, lends=True
+        )
+        try:
+            judge.check_relation(trigger.table[1:], TableRight.SELECT)
+            judge.check(_uses(connection, trigger.parts))
+        except ProgrammingError as error:
+            error.detail = f'A trigger runs with the rights of its owner, "{owner}".'
+            raise
+    gateway.permissions.learn(principal.identity, text, catalog.version)
+
+
+def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
+    """What a body uses besides the rows of the change that fires it."""
+    merged = parse_change(parts.body) if Statement(parts.body).kind is StatementKind.MERGE else None
+    names = [name for name in (parts.old_table, parts.new_table) if name]
+    uses = uses_of_change(connection, parts.body) if merged is None else uses_of_merge(connection, merged)
+    passed = {(folded(name),) for name in names}
+    written = {*uses.inserts, *uses.updates, *uses.deletes}  # Such a name means the table, not the rows.
+    uses.reads = {name for name in uses.reads if name in written or tuple(map(folded, name)) not in passed}
+    return uses
+
+
+def _check_hides_nothing(context: Context, trigger: Trigger) -> None:
+    if not context.has_own_state and not context.temporaries:
+        return
+    own = {*context.temporaries, *(name for (name,) in duck.rows(context.connections.gateway, _TEMPORARY))}
+    hidden = {name.lower() for name in own} & {name for _, _, name in trigger.definition.needs}
+    if hidden:
+        raise NotSupportedError(
+            f'something temporary of this session has the name of "{min(hidden)}", which a trigger uses',
+            hint="Drop it, or give it another name.",
+        )
