@@ -375,7 +375,6 @@ def _run_unknown(
         with suppress(Error):  # Who reads the shard will hear of it.
             context.gateway.transactions.show()
     check_target(statement)
-    changes.check_none_within(context, sql)
     if statement.is_temporary or "setseed" in sql.lower():
         context.has_own_state = True
     answered = settings.shown(context, sql) or local.called(context, sql)
@@ -419,6 +418,9 @@ def _run_classified(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
     """Run a statement by its kind. is_hidden: it may name a temporary table that hides one of the database."""
+    if changes.has_changes_within(context, statement):
+        rest = partial(_run_classified, context, is_hidden=is_hidden)
+        return changes.change_within(context, statement, parameters, rest)
     reading = statement.in_words(reading_own(statement.text))
 
     def run() -> Result:

@@ -20,10 +20,12 @@ from ..sql.lexer import Kind, Lexeme, scan, significant
 from ..sql.locking import without_row_locks
 from ..sql.names import name_at
 from ..sql.statement import Statement
+from ..sql.within import as_queries
 from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Parameters, quote_string
 from .context import Context
+from .reading.row_numbers import numbered
 
 VARIABLE = "duckraft_prepared"
 """The variable of the session's connection to the gateway from which `duckdb_prepared_statements()` reads."""
@@ -232,6 +234,7 @@ def deallocate(context: Context, sql: str) -> Result:
 def _judge(context: Context, body: str, start: int, kind: StatementKind) -> tuple[str, ...] | None:
     """Have DuckDB prepare it, where the table that it changes is a table: the types of its result."""
     connections = context.connections
+    body = numbered(context.gateway, connections, as_queries(body))
     shard = shard_of_target(context, body) if kind in _CHANGES else None
     connection = connections.gateway if shard is None else connections.shard(shard)
     execute(connection, Composed(((f"PREPARE {_JUDGED} AS ", None), (body, start))))
