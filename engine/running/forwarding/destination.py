@@ -1,7 +1,7 @@
 """Where a statement runs whose session is on a node of a cluster that is not the primary.
 
 Promises: whatever changes something that all nodes share runs at the primary. What only reads never leaves this node,
-unless a transaction that may write has to see its own rows.
+unless it names rowid, or a transaction that may write has to see its own rows.
 Leaves to others: running it (`forwarding.py`), what reads wait for (`read_consistency.py`).
 """
 
@@ -24,6 +24,7 @@ from ...sql.sequences import draws
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...system_tables.filling import system_tables_in
+from ..changing.changes import has_changes_within
 from ..changing.temporary import is_about_temporary
 from ..defining.objects import is_elsewhere
 
@@ -158,7 +159,9 @@ class Destinations:
                 return Destination.HERE
             case StatementKind.ADVISORY if parse_advisory(sql) is None:
                 place = Destination.READ
-            case StatementKind.ROW_LOCKS if parse_row_locks(sql) is None:
+            case StatementKind.ROW_LOCKS if parse_row_locks(sql) is None and not has_changes_within(
+                context, statement
+            ):
                 place = Destination.READ
             case StatementKind.EXPLAIN:
                 return self._of_explain(context, sql)
@@ -170,7 +173,9 @@ class Destinations:
             selects_literals(sql) or self._is_about_nodes(context, sql)
         ):
             return Destination.HERE
-        if self.draws(context, sql) and statement.kind is not StatementKind.COPY_TO:
+        # Each node numbers rows in its own way, and a change by rowid goes by the primary's.
+        is_primarys = self.draws(context, sql) or ("rowid" in _words(sql) and self.reads_tables(context, sql))
+        if is_primarys and statement.kind is not StatementKind.COPY_TO:
             return Destination.PRIMARY
         return Destination.READ if self.reads_tables(context, sql) else Destination.LISTING
 
