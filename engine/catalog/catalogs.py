@@ -17,8 +17,8 @@ overlap: whoever calls one of the methods holds the gateway's write lock.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 
 from ..errors import Error
@@ -39,11 +39,23 @@ class Catalogs:
         self._noted: Catalog | None = None
         self.on_roles: Callable[[], None] = lambda: None
         """Called when other roles have come into force than there were; must not block."""
+        self.uncommitted_version = 0
+        """The version of the last catalog in force that had something uncommitted."""
+        self._watch: Callable[[Catalog], Catalog] | None = None
 
     @property
     def in_force(self) -> Catalog:
         """What statements go by."""
         return self._in_force
+
+    @contextmanager
+    def watched(self, watch: Callable[[Catalog], Catalog]) -> Iterator[None]:
+        """While the block runs, `watch` gets each new catalog before it is saved, and gives what is saved for it."""
+        self._watch = watch
+        try:
+            yield
+        finally:
+            self._watch = None
 
     def publish(self, catalog: Catalog) -> None:
         """Save a catalog, then put it in force. What was noted is given up."""
@@ -75,10 +87,13 @@ class Catalogs:
 
     def adopt(self, catalog: Catalog) -> None:
         """Put a catalog in force that is saved already."""
+        if catalog.uncommitted is not None:
+            self.uncommitted_version = catalog.version
         before, self._in_force, self._noted = self._in_force.access, catalog, None
         if before is not catalog.access and before.roles != catalog.access.roles:
             self.on_roles()
 
     def _following(self, catalog: Catalog) -> Catalog:
         """A catalog with the owners and grants that it takes over from the one in force."""
-        return catalog.following(self._in_force, MAKER.get())
+        following = catalog.following(self._in_force, MAKER.get())
+        return following if self._watch is None else self._watch(following)

@@ -114,6 +114,15 @@ class SequenceBlocks:
             if drawn != self._gateway.catalog:
                 self._gateway.catalogs.publish(drawn)
 
+    def as_drawn(self) -> tuple[Sequence, ...]:
+        """The sequences, each reserved as far as it was drawn. Who has drawn more since reserves it before it is out.
+
+        The caller holds the write lock. Raises errors.Error.
+        """
+        self._blocks.clear()
+        drawn = {key: last for key, last, *_ in self._states()}
+        return _reserving(self._gateway.catalog, drawn).sequences
+
     def _beyond(self) -> dict[_Key, tuple[int, int]]:
         """The new block of each sequence that has come to the end of its old one."""
         blocks: dict[_Key, tuple[int, int]] = {}

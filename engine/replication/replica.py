@@ -21,14 +21,15 @@ from ..catalog.model import Catalog
 from ..errors import Error, InternalError, LockTimeoutError, QueryCanceledError
 from ..gateway.checksum_runs import ChecksumRuns
 from ..gateway.gateway import Gateway
+from ..gateway.showing import show_change
 from ..raft.driver import Status
-from ..running.defining.recovery import attach_shards, settle_tables, show_all
+from ..running.defining.recovery import attach_shards, settle_definitions, settle_tables, show_all
 from ..running.defining.shard_changes import redo
 from ..running.reading.marked import MarkedSnapshots
 from ..storage.directory import DataDirectory
 from ..threads import start_thread
 from .catalog_store import ClusterCatalogStore
-from .following import follow, hide_callable, show_change
+from .following import follow, hide_callable
 from .journal import BaseBackupNeededError, Journal
 from .pacing import Pacing
 from .records import Record
@@ -267,6 +268,7 @@ class Replica:
             settle_tables(gateway)
             for sequence in gateway.catalog.sequences:
                 gateway.sequences.pass_block(sequence)
+            settle_definitions(gateway)
 
     def _finish(self, noted: Catalog) -> None:
         """Make the change that the primary before had noted, and show it. Raises errors.Error; it is not shown then."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ..errors import Notice, ProgrammingError
+from ..errors import Notice, NotSupportedError, ProgrammingError
 from ..gateway.access_control import EMBEDDED
 from ..gateway.gateway import Gateway
 from ..results.result import Result
@@ -168,12 +168,23 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
             return Result((), "ROLLBACK")
         case Savepoint(name):
             transactions.check_usable()
+            _check_takes_savepoint(context, transaction)
             transactions.savepoint(name)
             return Result((), "SAVEPOINT")
         case Release(name):
             transactions.check_usable()
             transactions.release_savepoint(name)
             return Result((), "RELEASE")
+
+
+def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
+    """Going back takes new snapshots at REPEATABLE READ: groups have none such, and temporary rows go with the old."""
+    has_more = context.temporaries or context.gateway.catalog.grouped
+    if transaction.isolation is Isolation.REPEATABLE_READ and has_more:
+        raise NotSupportedError(
+            "savepoints are not supported at REPEATABLE READ beside temporary tables or tables over groups",
+            hint="READ COMMITTED and SERIALIZABLE have them.",
+        )
 
 
 def _set_transaction(context: Context, modes: Modes) -> Result:

@@ -15,6 +15,7 @@ from ..catalog.model import Catalog, Table
 from ..sql.constraints import indexed_columns
 from ..storage import duck, shard
 from ..transactions.writer import ShardWriter
+from ..types import quote_string
 from .names import shard_table
 
 _IN_SCHEMA = "database_name = $1 AND system.main.lower(schema_name) = system.main.lower($2)"
@@ -205,6 +206,29 @@ def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[st
     return homes
 
 
+def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> list[Table]:
+    """The table that has an index of this (schema, name), if one has."""
+    found = duck.rows(
+        connection,
+        "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_indexes()"
+        " WHERE system.main.lower(schema_name) = system.main.lower(?)"
+        " AND system.main.lower(index_name) = system.main.lower(?)",
+        list(name),
+    )
+    return [table for key in found if (table := catalog.table(*key)) is not None]
+
+
+def tables_beginning(connection: duck.Connection, schema: str, prefix: str) -> list[tuple[int, str]]:
+    """(shard of the database, name) of the tables in a schema whose names begin so."""
+    found = duck.rows(
+        connection,
+        "SELECT database_name, table_name FROM system.main.duckdb_tables()"
+        " WHERE schema_name = ? AND system.main.starts_with(table_name, ?)",
+        [schema, prefix],
+    )
+    return [(number, name) for database, name in found if (number := shard.number_of(database)) is not None]
+
+
 def children_of(connection: duck.Connection, table: Table) -> list[str]:
     """The names of the tables, in the same schema, whose foreign keys, as DuckDB keeps them, refer to this one."""
     found = duck.rows(
@@ -258,6 +282,19 @@ def note_change(writer: ShardWriter, change: int) -> None:
     """Note in the shard, inside its open transaction, that it has made this change of definitions."""
     table = f"{shard.alias(writer.number)}.duckraft.changes"
     writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT CAST({change} AS BIGINT) AS last")
+
+
+def note_committed(writer: ShardWriter, transaction: str) -> None:
+    """Note in the reference shard, inside a transaction that has changed definitions, that it has committed."""
+    table = f"{shard.alias(writer.number)}.duckraft.committed"
+    writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT {quote_string(transaction)} AS last")
+
+
+def last_committed(connection: duck.Connection) -> str:
+    """The id that was noted so last; empty for none."""
+    if not tables_beginning(connection, "duckraft", "committed"):
+        return ""
+    return str(duck.rows(connection, f"SELECT last FROM {shard.REFERENCE_ALIAS}.duckraft.committed")[0][0])
 
 
 def last_change(connection: duck.Connection, number: int) -> int:

@@ -71,12 +71,12 @@ class _Commit:
         self._stores = stores
         self._gate = gate
         self._applying = applying
-        self._transaction = transaction.id
+        self._transaction = transaction.log_id
         self._enter = transaction.enter
         self._writers = {writer.number: writer for writer in sorted(writers, key=lambda one: one.number)}
         self._held = held
         self._coordinator = Coordinator(
-            transaction.id, {number: writer.inline() for number, writer in self._writers.items()}
+            transaction.log_id, {number: writer.inline() for number, writer in self._writers.items()}
         )
         self._effects: deque[tuple[int, ParticipantEffect | CoordinatorEffect]] = deque()
         self._applies: list[tuple[int, Apply]] = []

@@ -45,6 +45,11 @@ class Snapshots:
             for whole, key in locked:
                 self._keys[whole, key] = self._parts[whole] = commit
 
+    def changed_since(self, snapshot: int) -> list[Hashable]:
+        """The wholes of which anything was changed after a snapshot that is held."""
+        with self._lock:
+            return [whole for whole, commit in self._parts.items() if commit > snapshot]
+
     def is_stale(self, snapshot: int, whole: Hashable, key: Hashable | None) -> bool:
         """Whether a key, or for None any row of the whole, was changed after the snapshot."""
         if key is None:

@@ -35,7 +35,7 @@ def commit_together(
                 writer.store.memtable.flush()
         operations = {writer.number: writer.inline() for writer in ordered}
         transaction.enter("decide")
-        sequence = log.commit(transaction.id, operations, is_asynchronous=is_asynchronous)
+        sequence = log.commit(transaction.log_id, operations, is_asynchronous=is_asynchronous)
         crashpoints.reach("decision-synced")
         transaction.enter("apply")
         with applying([writer.number for writer in ordered]), gate.committing() as commit:

@@ -57,7 +57,9 @@ class Transaction:
     commits, so that nothing holds it. phases: of its commit, each with when it began, in seconds since 1970.
     prepared_shards: those that it has changed, once it is prepared by name. on_committed: called when others see what
     it has done, before anybody gets its locks. left_out: at REPEATABLE READ, once its moment is settled, the groups of
-    nodes that could not be reached then.
+    nodes that could not be reached then. log_id: under which the logs have what its writers do; its id, unless it has
+    committed a part. defines: whether it has changed definitions. unseen: the tables, by key, that its snapshot does
+    not show as they were when it began.
     """
 
     id: str
@@ -84,6 +86,12 @@ class Transaction:
     prepared_shards: tuple[int, ...] = ()
     on_committed: Callable[[], None] | None = None
     left_out: frozenset[str] | None = None
+    log_id: str = ""
+    defines: bool = False
+    unseen: frozenset[tuple[str, str]] = frozenset()
+
+    def __post_init__(self) -> None:
+        self.log_id = self.log_id or self.id
 
     @property
     def is_open(self) -> bool:

@@ -8,11 +8,11 @@ Leaves to others: what it does between (`running`), the commit on one shard (`st
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence, Set
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from threading import Lock
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from ..catalog.model import Table
 from ..errors import Error, OperationalError, SerializationError
@@ -45,6 +45,19 @@ CATALOG = ("catalog",)
 """The resource that statements hold whose tables must stay as they are, and exclusively those that change them."""
 
 
+class Undo(Protocol):
+    """The way back from definitions that an open transaction has changed. All methods raise errors.Error."""
+
+    def committing(self, transaction: Transaction, writer: ShardWriter) -> AbstractContextManager[None]:
+        """While it commits; so that they stay if it does. writer: its own, of the reference shard."""
+
+    def go_back(self, transaction: Transaction, level: int) -> None:
+        """Undo what it has done since a level began."""
+
+    def settle(self) -> None:
+        """Keep or undo them, if their transaction has ended and that is still to be done."""
+
+
 class Transactions:
     """Shared by all sessions. Safe for threads.
 
@@ -74,6 +87,10 @@ class Transactions:
         """Where all shards of this node keep their commits, if it belongs to a cluster."""
         self.indexes_written: Callable[[Transaction], Sequence[ExpressionIndex]] = lambda _: ()
         """Gives the indexes that may refuse what a transaction has written."""
+        self.definitions: Undo | None = None
+        """What ends changes of definitions that transactions have made, once there were any."""
+        self.closed_tables: Callable[[], Set[tuple[str, str]]] = frozenset
+        """Gives the keys of the tables that show what is not committed."""
         self._applying = applying
         self._crowd = Crowd()
         self._ids = TransactionIds()
@@ -220,7 +237,7 @@ class Transactions:
 
     def binds(self, transaction: Transaction) -> bool:
         """Whether a transaction has changes or locks, which only the node has on which it began."""
-        return bool(transaction.writers or transaction.held) or any(
+        return bool(transaction.writers or transaction.held or transaction.defines) or any(
             resource != CATALOG for resource in self.locks.held(transaction.id)
         )
 
@@ -246,7 +263,7 @@ class Transactions:
             raise
         for writer in writers:
             writer.is_open = False
-            writer.store.keep_from.pop(transaction.id, None)
+            writer.store.keep_from.pop(transaction.log_id, None)
             transaction.sequence = max(transaction.sequence, writer.sequence)
         transaction.committed = True
         self._end(transaction)
@@ -254,6 +271,21 @@ class Transactions:
             # Others see it by now, and have its locks: a slow replica keeps only its session waiting.
             transaction.enter("acknowledge")
             self.cluster_log.acknowledge(transaction.sequence, transaction.modes)
+
+    def split_off(self, transaction: Transaction) -> Transaction:
+        """What a transaction has written so far, as one of its own, to be ended at once. The other keeps the locks."""
+        part = Transaction(
+            self._ids.next(),
+            transaction.session,
+            implicit=True,
+            writers=transaction.writers,
+            locked=transaction.locked,
+            modes=transaction.modes,
+            is_counted=False,
+            log_id=transaction.log_id,
+        )
+        transaction.writers, transaction.locked, transaction.log_id = {}, [], self._ids.next()
+        return part
 
     def _commit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
         is_asynchronous = self.is_asynchronous(transaction)
@@ -286,7 +318,7 @@ class Transactions:
         for writer in transaction.writers.values():
             try:
                 writer.roll_back()
-                writer.store.abort(transaction.id)
+                writer.store.abort(transaction.log_id)
             except Error as error:
                 failure = failure or error
         self._end(transaction)
@@ -362,3 +394,15 @@ def keys_of(table: Table) -> Resource:
 def rows_of(table: Table, shard: int) -> Resource:
     """The resource that stands for a table's rows on a shard."""
     return rows_on(table.key, shard)
+
+
+def tables_of(
+    resources: Iterable[Hashable], shards: Collection[int] | None = None
+) -> frozenset[tuple[str, str]]:
+    """The keys of the tables whose rows are among these resources. shards: on one of these only."""
+    found = set()
+    for resource in resources:
+        match resource:
+            case ("rows", str(schema), str(name), number) if shards is None or number in shards:
+                found.add((schema, name))
+    return frozenset(found)

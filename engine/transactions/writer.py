@@ -51,6 +51,8 @@ class ShardWriter:
         self._rebuilds = rebuilds
         self._pending: list[Operation] = []
         self._logged: list[int] = []
+        self._logged_count = 0
+        """How many operations these entries have."""
         self.changed = False
         """Whether there is anything to commit. `record` says so; whoever need not record says it himself."""
         self._keeps = False
@@ -93,6 +95,7 @@ class ShardWriter:
             self.store.keep_log(self.transaction)  # First: a checkpoint may come in between.
             body = encode(self._pending)
             self._logged.append(self.store.append(EntryKind.OPERATIONS, self.transaction, body))
+            self._logged_count += len(self._pending)
             self._pending = []
 
     def inline(self) -> bytes:
@@ -109,17 +112,17 @@ class ShardWriter:
 
     def rebuild(self, own: Settings) -> None:
         """Make the transaction's changes again on its new snapshot. own: the connection's. Raises errors.Error."""
-        for operation in joined(self._operations()):
+        for operation in joined(self.operations()):
             apply(self.connection, operation, own)
 
     def mark(self) -> int:
         """A point to which `forget_since` can go back: from now on operations stay in memory until the commit."""
         self._keeps = True
-        return len(self._pending)
+        return self._logged_count + len(self._pending)
 
     def forget_since(self, mark: int) -> None:
         """Take back the operations since a mark; the caller begins anew and rebuilds."""
-        del self._pending[mark:]
+        del self._pending[max(mark - self._logged_count, 0) :]
         self.changed = bool(self._pending or self._logged)
 
     def apply(self, sequence: int) -> None:
@@ -141,7 +144,8 @@ class ShardWriter:
             if error.sqlstate != "25P01":
                 raise
 
-    def _operations(self) -> Iterator[Operation]:
+    def operations(self) -> Iterator[Operation]:
+        """All that it has recorded, in order. Raises errors.Error."""
         log = self.store.log
         for sequence in self._logged:
             if log is not None:

@@ -45,6 +45,11 @@ class Preparing:
                     "a transaction cannot be prepared in which TRUNCATE has restarted sequences",
                     hint="Leave out RESTART IDENTITY, and restart them by ALTER SEQUENCE.",
                 )
+            if transaction.defines:
+                raise NotSupportedError(
+                    "a transaction cannot be prepared that has changed definitions",
+                    hint="Change them in a transaction of their own.",
+                )
             own.leave()
         except BaseException:
             with suppress(Error):

@@ -7,7 +7,7 @@ names while it runs is taken to read everything.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from ...catalog.model import Catalog, Table
 
@@ -20,13 +20,19 @@ _PLAIN = re.compile(r"[^\"'\\]*")
 
 def reached(text: str, catalog: Catalog, tables: Iterable[Table]) -> list[Table]:
     """Those of the tables that a text may read, itself or by way of the catalog's views and macros."""
+    says = sayer(text, catalog)
+    return [table for table in tables if says(table.name)]
+
+
+def sayer(text: str, catalog: Catalog) -> Callable[[str], bool]:
+    """What tells whether a text may use a name, itself or by way of the catalog's views and macros."""
     said = text.lower()
     waiting = [definition for definition in catalog.definitions if definition.kind in _READING]
     while found := [definition for definition in waiting if _says(said, definition.name)]:
         said = "\n".join([said, *(definition.sql.lower() for definition in found)])
         waiting = [definition for definition in waiting if definition not in found]
     everything = _MAKES_NAMES.search(said) is not None
-    return [table for table in tables if everything or _says(said, table.name)]
+    return lambda name: everything or _says(said, name)
 
 
 def _says(said: str, name: str) -> bool:

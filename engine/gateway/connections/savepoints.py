@@ -14,16 +14,21 @@ from ...errors import ProgrammingError
 
 
 @dataclass(frozen=True, slots=True)
-class _Savepoint:
+class Savepoint:
+    """marks: by shard, how many operations its writer had recorded. level: how many the transaction had begun by then
+    (`defining.py`). checks: the state of those that wait for COMMIT."""
+
     name: str
     marks: Mapping[int, int]
+    level: int
+    checks: object
 
 
 class Savepoints:
     """In the order in which they were made. Names may come again: the last one of a name is meant."""
 
     def __init__(self) -> None:
-        self._made: list[_Savepoint] = []
+        self._made: list[Savepoint] = []
 
     def __bool__(self) -> bool:
         """Whether there are any."""
@@ -34,19 +39,23 @@ class Savepoints:
         """Theirs, in order."""
         return tuple(one.name for one in self._made)
 
-    def add(self, name: str, marks: Mapping[int, int]) -> None:
-        """A new one. marks: by shard, how many operations its writer has recorded."""
-        self._made.append(_Savepoint(name, marks))
+    def has_at(self, level: int) -> bool:
+        """Whether one was made at this level."""
+        return any(one.level == level for one in self._made)
+
+    def add(self, savepoint: Savepoint) -> None:
+        """A new one."""
+        self._made.append(savepoint)
 
     def release(self, name: str) -> None:
         """Forget it, and those after it. Raises ProgrammingError if there is none of this name."""
         del self._made[self._find(name) :]
 
-    def go_back(self, name: str) -> Mapping[int, int]:
-        """Forget those after it: its marks. Raises ProgrammingError if there is none of this name."""
+    def go_back(self, name: str) -> Savepoint:
+        """Forget those after it. Raises ProgrammingError if there is none of this name."""
         at = self._find(name)
         del self._made[at + 1 :]
-        return self._made[at].marks
+        return self._made[at]
 
     def clear(self) -> None:
         """The transaction is over."""

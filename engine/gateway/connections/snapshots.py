@@ -19,12 +19,12 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD
-from ...errors import Error
+from ...errors import Error, SerializationError
 from ...shards.looking import look
 from ...sql.isolation import Isolation
 from ...storage import duck
 from ...transactions.transaction import Transaction
-from ...transactions.transactions import Transactions
+from ...transactions.transactions import Transactions, tables_of
 from ...transactions.writer import ShardWriter
 
 if TYPE_CHECKING:
@@ -87,6 +87,31 @@ class SessionSnapshots:
             self._shared.snapshots.let_go(transaction.snapshot)
             transaction.snapshot = None
         self._hold(transaction)
+
+    def take_anew(self, transaction: Transaction) -> None:
+        """Give a REPEATABLE READ transaction newer snapshots, since DuckDB cannot undo a part of what it did on the old
+        ones. What others have changed meanwhile is `unseen` from now on. Raises errors.Error."""
+        shared, before = self._shared, transaction.snapshot
+        if before is None:
+            return
+        self._end_held("ROLLBACK")
+        transaction.snapshot = None
+        try:
+            self._hold(transaction)
+            if transaction.read_only and shared.cluster_log is not None and transaction.snapshot != before:
+                # A replica does not note which tables it changes.
+                raise SerializationError(
+                    "the transaction cannot go back to its savepoint: others have committed since it began",
+                    hint="Run the transaction again from its beginning.",
+                )
+            # These first: who has just committed is among them until its changes are noted.
+            others = [one for one in list(shared.active.values()) if one is not transaction]
+            changed = [whole for one in others for whole, _ in list(one.locked)]
+            if transaction.snapshot != before:
+                transaction.unseen |= tables_of([*changed, *shared.snapshots.changed_since(before)])
+        finally:
+            shared.snapshots.let_go(before)
+        self.catch_up()
 
     def catch_up(self) -> None:
         """Have writers make their changes again that `hold_now` has begun anew. Raises errors.Error."""
@@ -374,6 +399,8 @@ class SessionSnapshots:
             except BaseException:
                 self._end_held("ROLLBACK")
                 raise
+            if not transaction.defines:
+                transaction.unseen |= self._shared.closed_tables()
             if transaction.isolation is Isolation.REPEATABLE_READ:
                 transaction.snapshot = commits
                 self._shared.snapshots.hold(commits)

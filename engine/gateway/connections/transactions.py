@@ -36,10 +36,11 @@ from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import CATALOG, Transactions, rows_of
 from ...transactions.writer import ShardWriter
 from ..recording import note_phases
+from .defining import Defining
 from .held_rows import HeldRows
 from .key_checking import KeyChecking
 from .preparing import Preparing
-from .savepoints import Savepoints
+from .savepoints import Savepoint, Savepoints
 from .snapshots import SessionSnapshots
 
 if TYPE_CHECKING:
@@ -82,6 +83,7 @@ class SessionTransactions:
         self.keys = KeyChecking(self)
         self.held = HeldRows(self)
         self.preparing = Preparing(self)
+        self.definitions = Defining(self, self._savepoints, before_commit)
         self.after_commit: list[Callable[[], None]] = []
         """What is still to be done once the transaction is committed, outside of it."""
         self.check_layout: Callable[[], None] = lambda: None
@@ -112,7 +114,8 @@ class SessionTransactions:
             self.snapshots.let_go()
             self.held.finish()
             self._finish_checks(transaction)
-            self._commit(transaction)
+            with self.definitions.committing(transaction):
+                self._commit(transaction)
         except BaseException:
             with suppress(Error):
                 self.roll_back()
@@ -120,6 +123,7 @@ class SessionTransactions:
         left = self.after_commit
         self._release("COMMIT")
         self.current = None
+        self.definitions.settle()
         for action in left:
             action()
         return True
@@ -170,6 +174,7 @@ class SessionTransactions:
                 self.shared.roll_back(transaction)
         finally:
             self._release("ROLLBACK")
+            self.definitions.settle()
 
     def fail(self, error: BaseException | None = None) -> None:
         """A statement of the open transaction has raised: its changes are undone now, and it waits for its end.
@@ -192,6 +197,7 @@ class SessionTransactions:
         finally:
             transaction.state = State.FAILED
             self._release("ROLLBACK")
+            self.definitions.settle(waits=transaction.failure is None)
 
     def check_usable(self) -> None:
         """Raise OperationalError if the open transaction can only be rolled back."""
@@ -268,6 +274,8 @@ class SessionTransactions:
             self.shared.locks.acquire(
                 transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE, timeout_s=self.lock_timeout_s
             )
+            if self.shared.definitions is not None:
+                self.shared.definitions.settle()
             transaction.keeps_definitions = True
             self.check_layout()
         transaction.has_looked = True
@@ -286,15 +294,11 @@ class SessionTransactions:
         return not (isinstance(error, Error) and error.sqlstate in _NO_WAY_BACK)
 
     def savepoint(self, name: str) -> None:
-        """SAVEPOINT. Raises NotSupportedError at REPEATABLE READ: what is made again would see newer rows."""
+        """SAVEPOINT. Raises errors.Error."""
         transaction = self._open()
-        if transaction.isolation is Isolation.REPEATABLE_READ:
-            raise NotSupportedError(
-                "savepoints are not supported at REPEATABLE READ",
-                hint="READ COMMITTED and SERIALIZABLE have them.",
-            )
         self.held.bring()
-        self._savepoints.add(name, {number: writer.mark() for number, writer in transaction.writers.items()})
+        marks = {number: writer.mark() for number, writer in transaction.writers.items()}
+        self._savepoints.add(Savepoint(name, marks, self.definitions.level, None))
 
     def release_savepoint(self, name: str) -> None:
         """RELEASE. Raises ProgrammingError if there is none of this name."""
@@ -303,15 +307,23 @@ class SessionTransactions:
     def roll_back_to(self, name: str) -> None:
         """ROLLBACK TO: undo what was changed since; a transaction that failed since goes on. Raises errors.Error."""
         transaction = self._open()
-        marks = self._savepoints.go_back(name)
+        savepoint = self._savepoints.go_back(name)
         transaction.held.clear()  # They came later.
         self.held.forget()
+        marks = {number: writer.mark() for number, writer in transaction.writers.items()}
+        has_only_read = (self.definitions.level, marks) == (savepoint.level, savepoint.marks)
+        if has_only_read and transaction.snapshot is not None and transaction.state is State.ACTIVE:
+            return
         self.snapshots.let_go(keeps_changes=False)
         self.snapshots.end_reading()
+        self.definitions.go_back(transaction, savepoint)
         for writer in transaction.writers.values():
-            writer.forget_since(marks.get(writer.number, 0))
+            writer.forget_since(savepoint.marks.get(writer.number, 0))
             writer.base = None  # It begins anew.
-        self.snapshots.refresh(transaction, None)
+        if transaction.snapshot is None:
+            self.snapshots.refresh(transaction, None)
+        else:
+            self.snapshots.take_anew(transaction)
         transaction.state = State.ACTIVE
 
     # Changing
@@ -320,14 +332,15 @@ class SessionTransactions:
     def defining(self, *, temporary: bool) -> Iterator[None]:
         """While definitions change: no other transaction has looked at anything and still goes on.
 
-        temporary: they are the session's own, which needs no lock. Raises errors.Error.
+        temporary: they are the session's own, which needs no lock. Raises errors.Error, 25001 inside a transaction:
+        what can be a part of one is changed by way of `definitions`.
         """
         if temporary:
             yield
             return
         if self.explicit is not None:
             raise NotSupportedError(
-                "definitions cannot be changed inside a transaction",
+                "tables over groups cannot be defined inside a transaction",
                 sqlstate="25001",
                 hint="COMMIT or ROLLBACK first, or have the driver autocommit: such a change is a transaction itself.",
             )
@@ -335,6 +348,8 @@ class SessionTransactions:
         try:
             transaction.check_may_write("changes of definitions")
             self.shared.locks.acquire(transaction.id, CATALOG, Mode.EXCLUSIVE, timeout_s=self.lock_timeout_s)
+            if self.shared.definitions is not None:
+                self.shared.definitions.settle()
             self.check_layout()
             yield
         finally:
@@ -428,7 +443,7 @@ class SessionTransactions:
         """
         transaction = self._open()
         writer = ShardWriter(
-            self.shared.stores[number], self._connections.gateway, transaction.id, rebuilds=rebuilds
+            self.shared.stores[number], self._connections.gateway, transaction.log_id, rebuilds=rebuilds
         )
         writer.rows = rows
         for operation in operations:
@@ -482,7 +497,7 @@ class SessionTransactions:
             store = self.shared.stores[number]
             store.check()
             connection = self._connections.shard(number)
-            writer = ShardWriter(store, connection, transaction.id, rebuilds=not transaction.implicit)
+            writer = ShardWriter(store, connection, transaction.log_id, rebuilds=not transaction.implicit)
             transaction.writers[number] = writer
             if self._savepoints:
                 writer.mark()

@@ -1,6 +1,9 @@
-"""Statements that define something, one at a time."""
+"""Statements that define something, one at a time: each by itself, or as a part of the session's transaction."""
 
 from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from ...results.result import Result
 from ...sql.classify import StatementKind
@@ -24,12 +27,23 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     is_own = statement.is_temporary or (
         statement.kind is StatementKind.DROP and is_about_temporary(context, statement.text)
     )
-    with (
-        context.connections.transactions.defining(temporary=is_own),
-        context.gateway.write_lock,
-    ):
+    with changing_definitions(context, statement, is_own=is_own):
         result = ddl.run(context.gateway, context.connections, statement, parameters)
     context.binder.forget_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
     return result
+
+
+@contextmanager
+def changing_definitions(context: Context, statement: Statement, *, is_own: bool = False) -> Iterator[None]:
+    """While a statement changes definitions, with the write lock. is_own: the session's. Raises errors.Error."""
+    transactions = context.connections.transactions
+    if is_own or transactions.explicit is None:
+        with transactions.defining(temporary=is_own), context.gateway.write_lock:
+            yield
+    else:
+        from .transactional.statements import in_transaction  # Late: it needs the planner.
+
+        with in_transaction(context, transactions.explicit, statement):
+            yield

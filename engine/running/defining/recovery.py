@@ -6,9 +6,11 @@ Promises: after it, each table is as before or as after the statement that was i
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 
 from ...catalog.model import Table, TableState
+from ...errors import Error
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...storage import duck
@@ -17,6 +19,9 @@ from ...types import quote_identifier
 from .dropped_indexes import drop_everywhere
 from .shard_changes import redo
 from .tables import finish_replacement, replacement, sweep
+from .transactional.undoing import CatalogUndo
+
+log = logging.getLogger("duckraft.recovery")
 
 
 def recover(gateway: Gateway, directory: DataDirectory) -> None:
@@ -34,6 +39,17 @@ def recover(gateway: Gateway, directory: DataDirectory) -> None:
         drop_everywhere(gateway, dropped)
     if gateway.catalog.prepares:
         gateway.transactions.prepared.load(gateway.instance)
+    settle_definitions(gateway)
+
+
+def settle_definitions(gateway: Gateway) -> None:
+    """Keep or undo what a transaction had defined that is no more. What fails now, the next change tries again."""
+    if gateway.catalog.uncommitted is not None:
+        gateway.transactions.definitions = definitions = gateway.shared(CatalogUndo)
+        try:
+            definitions.end()
+        except Error as error:
+            log.warning("definitions that were not committed cannot be undone yet: %s", error.message)
 
 
 def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:

@@ -31,7 +31,7 @@ def indexes_renewed(
     """
     dropping: dict[int, list[Composed]] = {}
     making: dict[int, list[Composed]] = {}
-    for table in _naming(gateway, definition):
+    for table in tables_naming(gateway, definition):
         for number, home in enumerate(table.placements):
             before, behind = around_indexes(gateway, table, number)
             dropping.setdefault(home, []).extend(before)
@@ -53,7 +53,7 @@ def indexes_renewed(
             raise
 
 
-def _naming(gateway: Gateway, definition: Definition) -> list[Table]:
+def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
     """The tables with indexes that name it, or whose generated columns may do so."""
     if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
         return []

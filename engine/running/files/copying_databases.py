@@ -12,6 +12,7 @@ from ...sql.lexer import Lexeme
 from ...storage import duck
 from ...types import quote_identifier, quote_string
 from ..context import Context
+from ..uncommitted import all_committed
 from .importing import all_or_nothing, run_all, run_schema
 from .rows_of_groups import one_moment, rows_of
 
@@ -45,7 +46,7 @@ def copy_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
 
 
 def _copy_out(context: Context, target: str, parts: set[str]) -> None:
-    with context.gateway.write_lock, outline(context.gateway) as made:
+    with all_committed(context), outline(context.gateway) as made:
         connection = made.connection
         _, tables = _written(connection)
         said = comments(context.gateway, connection)

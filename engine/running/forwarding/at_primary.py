@@ -54,6 +54,8 @@ class AtPrimary:
         self.failover_timeout_s = 10.0
         self.transaction: Transaction | None = None
         self.has_only_read = True
+        self.has_defined = False
+        """Whether it has changed definitions there, which this node shows until it hears that they are undone."""
         self.locks = 0
         self.has_lost_locks = False
         """Whether it had locks on this node, which was the primary, and was not told yet that they are gone."""
@@ -139,7 +141,7 @@ class AtPrimary:
         begin = f"BEGIN ISOLATION LEVEL {level} {'READ ONLY' if transaction.read_only else 'READ WRITE'}"
         self.execute(context, cluster, begin, is_harmless=True).close()
         self.transaction, self._knows_definitions = transaction, False
-        self.has_only_read = True
+        self.has_only_read, self.has_defined = True, False
         # There it has the definitions, which nobody need keep here.
         transaction.has_looked = transaction.keeps_definitions = True
         for name in context.connections.transactions.savepoints:

@@ -351,6 +351,7 @@ def _run_there(
     if transaction is not None:
         at_primary.begin(context, cluster, transaction)
         at_primary.has_only_read &= statement.kind in _ONLY_READS
+        at_primary.has_defined |= statement.kind in DEFINITIONS
     execute = partial(at_primary.execute, context, cluster)
     is_harmless = statement.kind in _HARMLESS
     sources = sources_of(context, sql) if sources is None else sources
@@ -366,11 +367,15 @@ def _run_there(
     if statement.kind in (StatementKind.LOCK, StatementKind.ADVISORY):
         return _with_locks_counted(context, statement.in_words(sql), result)
     if statement.kind in DEFINITIONS or statement.kind is StatementKind.ADMIN:
-        # What looks at the definitions here, such as a client's driver, finds them whatever it waits for.
-        with suppress(OperationalError):
-            ends_at = time.monotonic() + at_primary.failover_timeout_s
-            held(partial(cluster.wait_readable, Consistency.STRONG, TURN_S), ends_at, cluster)
+        _follow_definitions(context, cluster)
     return result
+
+
+def _follow_definitions(context: Context, cluster: Cluster) -> None:
+    """Have what looks at the definitions here, such as a client's driver, find them whatever it waits for."""
+    with suppress(OperationalError):
+        ends_at = time.monotonic() + context.at_primary.failover_timeout_s
+        held(partial(cluster.wait_readable, Consistency.STRONG, TURN_S), ends_at, cluster)
 
 
 def _transact(
@@ -408,6 +413,8 @@ def _transact(
             if not (isinstance(command, RollbackTo) and transaction.is_open):
                 own.check_usable()
             at_primary.execute(context, cluster, statement.text).close()
+    if at_primary.has_defined and isinstance(command, Commit | Rollback | Prepare | RollbackTo):
+        _follow_definitions(context, cluster)
     return here()
 
 

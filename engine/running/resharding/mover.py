@@ -193,6 +193,8 @@ class Mover:
             held.enter_context(changing_catalog(self._gateway))  # First: an export has it for long.
             if any(task.stage is Stage.SWITCHING for task in self._gateway.catalog.resharding.tasks):
                 return "another task is switching"
+            if self._gateway.catalog.uncommitted is not None:
+                return "a transaction has changed definitions"
             self._fenced_at = time.monotonic()
             try:
                 locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)

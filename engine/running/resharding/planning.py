@@ -18,8 +18,8 @@ from ...catalog.resharding import Kept, Layout, Progress
 from ...groups.steps import HOME
 from ...resharding.steps import Move
 from ...sharding import HashStrategy, ReferenceStrategy, SpreadStrategy, Strategy
+from ..defining.blueprints import Blueprint
 from . import layouts
-from .site.blueprints import Blueprint
 from .site.routes import Leg, Route, placeless
 from .sites import Sites
 

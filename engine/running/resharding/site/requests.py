@@ -31,8 +31,8 @@ from ....storage.value_codec import read_value, write_value
 from ....transactions.locks import Mode
 from ....transactions.transactions import CATALOG
 from ....types import Column, Parameters
+from ...defining.blueprints import Blueprint, blueprint_of
 from . import shadows
-from .blueprints import Blueprint, blueprint_of
 from .copies import Copies, Cursor, Piece
 from .keys import can_be_named
 from .routes import Route, outdated

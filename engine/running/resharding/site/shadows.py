@@ -27,7 +27,7 @@ from .copies import run_on, writing
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
     from ...context import Context
-    from .blueprints import Blueprint
+    from ...defining.blueprints import Blueprint
 
 
 @contextmanager

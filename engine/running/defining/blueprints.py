@@ -8,21 +8,21 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from ....catalog.codec import table_from_json, table_to_json
-from ....errors import InternalError
-from ....shards.definitions import comments_of, indexes_of, text_of
-from ....shards.shapes import shape_on
-from ....sql.collations import collations_in
-from ....sql.lexer import significant
-from ....sql.names import name_at
-from ....sql.sequences import at_gateway, from_groups
-from ....types import quote_identifier, quote_string
-from ...defining.shape import column_list
+from ...catalog.codec import table_from_json, table_to_json
+from ...errors import InternalError
+from ...shards.definitions import comments_of, indexes_of, text_of
+from ...shards.shapes import shape_on
+from ...sql.collations import collations_in
+from ...sql.lexer import significant
+from ...sql.names import name_at
+from ...sql.sequences import at_gateway, from_groups
+from ...types import quote_identifier, quote_string
+from .shape import column_list
 
 if TYPE_CHECKING:
-    from ....catalog.definition import Shape
-    from ....catalog.model import Table
-    from ....storage import duck
+    from ...catalog.definition import Shape
+    from ...catalog.model import Table
+    from ...storage import duck
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,175 @@
+"""A session's transaction changes definitions: it has the catalog for itself, and its rows go before each change.
+
+A change of definitions reads and writes the shards by several connections, which see only what is committed. So what
+the transaction has written until then is committed for it, and is undone with the definitions. A *level* begins with
+the first change, and with the first behind each savepoint; going back to a savepoint is undoing its level, and making
+again what the writers had done by then.
+Promises: from its first change to its end no other transaction has written, or writes.
+Leaves to others: the way back (`Undo`), and that nobody reads what is not committed (`running/uncommitted.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from ...catalog.model import REFERENCE_SHARD
+from ...errors import Error, InternalError
+from ...storage import interruption
+from ...storage.operations import Operation
+from ...threads import start_thread
+from ...transactions.locks import Mode
+from ...transactions.snapshots import Locked
+from ...transactions.transaction import Transaction
+from ...transactions.transactions import CATALOG, Undo, tables_of
+from .savepoints import Savepoint, Savepoints
+
+if TYPE_CHECKING:
+    from .transactions import SessionTransactions
+
+
+@dataclass(frozen=True, slots=True)
+class _Written:
+    """What the writers had done when a level began, by shard, and what was locked for it."""
+
+    operations: Mapping[int, Sequence[Operation]] = field(default_factory=dict)
+    locked: Sequence[Locked] = ()
+
+
+class Defining:
+    """That of one session. Used by its thread. before_commit: as in `SessionTransactions`."""
+
+    def __init__(
+        self, transactions: SessionTransactions, savepoints: Savepoints, before_commit: Callable[[], None]
+    ) -> None:
+        self._transactions = transactions
+        self._savepoints = savepoints
+        self._before_commit = before_commit
+        self._levels: list[_Written] = []
+        self.transaction: Transaction | None = None
+        """The one that has changed definitions, until they are kept or undone."""
+
+    @property
+    def level(self) -> int:
+        """How many levels the open transaction has begun."""
+        return len(self._levels)
+
+    @property
+    def _undo(self) -> Undo:
+        undo = self._transactions.shared.definitions
+        if undo is None:
+            raise InternalError("definitions were changed in a transaction, with no way back")
+        return undo
+
+    def lock(self, transaction: Transaction) -> None:
+        """Have the catalog alone, and all that the transaction has written checked and at its writers.
+
+        Raises errors.Error.
+        """
+        own = self._transactions
+        transaction.check_may_write("changes of definitions")
+        if not transaction.defines:
+            own.shared.locks.acquire(transaction.id, CATALOG, Mode.EXCLUSIVE, timeout_s=own.lock_timeout_s)
+            self._undo.settle()
+            transaction.keeps_definitions = transaction.has_looked = True
+            own.check_layout()
+        if transaction.snapshot is not None:
+            transaction.unseen |= tables_of(own.shared.snapshots.changed_since(transaction.snapshot))
+        own.snapshots.let_go()
+        own.held.bring()
+        if transaction.has_written:
+            own.keys.finish()
+            self._before_commit()
+
+    def written(self, transaction: Transaction) -> frozenset[tuple[str, str]]:
+        """The keys of the tables of which its writers may have changed rows."""
+        return tables_of((whole for whole, _ in transaction.locked), self._transactions.writers().keys())
+
+    def begin_level(self, transaction: Transaction) -> bool:
+        """Begin a level, if the change that comes needs one; whether it does. Raises errors.Error."""
+        is_saved = self._savepoints.has_at(self.level)
+        if is_saved:
+            operations = {number: list(one.operations()) for number, one in transaction.writers.items()}
+            self._levels.append(_Written(operations, list(transaction.locked)))
+        elif not self._levels:
+            self._levels.append(_Written())
+        else:
+            return False
+        self.transaction, transaction.defines = transaction, True
+        return True
+
+    @contextmanager
+    def alone(self, transaction: Transaction) -> Iterator[None]:
+        """Commit what the transaction has written; while the block runs the session is in none. Raises errors.Error."""
+        own = self._transactions
+        own.shared.commit(own.shared.split_off(transaction))
+        self._let_go(transaction, "COMMIT")
+        own.current = None
+        try:
+            interruption.go_on()
+            yield
+        finally:
+            own.current = transaction
+            own.shared.locks.enlist(transaction.id, own.session)  # Others of the session have come and gone.
+
+    def go_back(self, transaction: Transaction, savepoint: Savepoint) -> None:
+        """Undo the definitions since a savepoint, if there are any. The writers have then recorded what they had at
+        it, and are to begin anew. Raises errors.Error, and the transaction has failed."""
+        if savepoint.level == self.level:
+            return
+        own, written = self._transactions, self._levels[savepoint.level]
+        try:
+            own.shared.roll_back(own.shared.split_off(transaction))
+            self._let_go(transaction, "ROLLBACK")
+            self._undo.go_back(transaction, savepoint.level)
+        except BaseException:
+            self._savepoints.clear()
+            own.fail()
+            raise
+        del self._levels[savepoint.level :]
+        transaction.locked = list(written.locked)
+        with own.atomic(sorted(savepoint.marks)) as writers:
+            for number, writer in writers.items():
+                for operation in written.operations[number][: savepoint.marks[number]]:
+                    writer.record(operation)
+
+    @contextmanager
+    def committing(self, transaction: Transaction) -> Iterator[None]:
+        """While the transaction commits: what it has defined stays if it does. Raises errors.Error."""
+        if not self._levels:
+            yield
+            return
+        with (
+            self._transactions.atomic([REFERENCE_SHARD]) as writers,
+            self._undo.committing(transaction, writers[REFERENCE_SHARD]),
+        ):
+            yield
+
+    def settle(self, *, waits: bool = True) -> None:
+        """The transaction has ended: keep or undo what it has defined. What fails now, the next change tries again.
+
+        waits: False if another thread than the session's has ended it, which has other things to do.
+        """
+        if self.transaction is None:
+            return
+        self._levels.clear()
+        if waits:
+            self.transaction = None
+            self._settle()
+        else:
+            with suppress(Error):
+                start_thread(self._settle, name="duckraft-undo")
+
+    def _settle(self) -> None:
+        with suppress(Error):
+            self._undo.settle()
+
+    def _let_go(self, transaction: Transaction, verb: str) -> None:
+        """End its snapshots. The next ones show what it has done, and of others nothing but what is `unseen`."""
+        own = self._transactions
+        own.snapshots.release(verb)
+        if transaction.snapshot is not None:
+            own.shared.snapshots.let_go(transaction.snapshot)
+            transaction.snapshot = None

@@ -1,0 +1,1 @@
+"""Definitions inside a transaction: made at once, with a way back that the catalog keeps until the transaction ends."""

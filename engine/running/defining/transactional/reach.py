@@ -1,0 +1,72 @@
+"""Which tables a definition changes in their place, and whether they lose anything by it.
+
+Leaves to others: tables that are dropped or replaced, which show in the catalog first (`statements.py`).
+"""
+
+from __future__ import annotations
+
+from ....catalog.model import Definition, Table
+from ....gateway.gateway import Gateway
+from ....shards.definitions import owners_of_index
+from ....sql.classify import StatementKind
+from ....sql.lexer import significant
+from ....sql.names import name_at
+from ....sql.statement import Statement
+from ....sql.target import name_of_target, start_of_target
+from ..renewed_indexes import tables_naming
+
+_KEEPS_VALUES = (
+    ("SET", "DEFAULT"),
+    ("DROP", "DEFAULT"),
+    ("SET", "NOT"),
+    ("DROP", "NOT"),
+)
+"""What may follow the column in an ALTER COLUMN that leaves its values alone."""
+
+
+def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], bool]:
+    """The tables, and whether the statement may take their names, or rows or values of theirs."""
+    name = name_of_target(statement.text)
+    if not name or gateway.is_elsewhere(name):
+        return [], False
+    words = [lexeme.upper for lexeme in significant(statement.text)[:3]]
+    if statement.kind is StatementKind.CREATE_DEFINITION:
+        # An index has entries by what a macro has meant: it must be made again, though its text is the same.
+        kind = "MACRO" if statement.object_kind == "FUNCTION" else statement.object_kind
+        return tables_naming(gateway, Definition(kind, *gateway.schema_and_name(name), statement.text)), True
+    if words[:2] == ["DROP", "INDEX"] or words == ["COMMENT", "ON", "INDEX"]:
+        with gateway.asking(about_rows=False) as connection:
+            return owners_of_index(connection, gateway.catalog, gateway.schema_and_name(name)), False
+    table = gateway.find_table(name)
+    if table is None or statement.kind not in (
+        StatementKind.ALTER,
+        StatementKind.CREATE_INDEX,
+        StatementKind.COMMENT,
+    ):
+        return [], False
+    return [table], statement.kind is StatementKind.ALTER and not _loses_nothing(statement.text)
+
+
+def _loses_nothing(sql: str) -> bool:
+    """Whether an ALTER TABLE leaves the table its name, and all its columns their names and values."""
+    lexemes = significant(sql)
+    _, behind = name_at(lexemes, start_of_target(lexemes)) or ((), len(lexemes))
+    rest = [lexeme.upper or lexeme.text for lexeme in lexemes[behind:]]
+    match rest:
+        case ["ADD", "COLUMN", "IF", "NOT", "EXISTS", _, ".", *_] | [
+            "ADD",
+            "IF",
+            "NOT",
+            "EXISTS",
+            _,
+            ".",
+            *_,
+        ]:
+            return False  # A field: the struct gets another type.
+        case ["ADD", "COLUMN", _, ".", *_] | ["ADD", _, ".", *_]:
+            return False
+        case ["ADD", *_] | ["DROP" | "RENAME" | "VALIDATE", "CONSTRAINT", *_] | ["SET", "REPLICATION", *_]:
+            return True
+        case ["ALTER", "COLUMN", _, verb, what, *_] | ["ALTER", _, verb, what, *_]:
+            return (verb, what) in _KEEPS_VALUES
+    return False

@@ -1,0 +1,84 @@
+"""One change of definitions as a part of the session's transaction.
+
+Promises: before anything is changed on a shard or in the catalog, the catalog has the way back from it.
+Leaves to others: the change itself, which runs as it does outside of a transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+
+from ....catalog import model
+from ....catalog.model import Catalog
+from ....catalog.uncommitted import Level, Uncommitted
+from ....errors import InternalError, NotSupportedError
+from ....gateway.gateway import Gateway
+from ....sql.classify import StatementKind
+from ....sql.statement import Statement
+from ....transactions.transaction import Transaction
+from ...context import Context
+from ...uncommitted import check_seen
+from .images import with_images
+from .reach import changed_by
+from .undoing import CatalogUndo, uncommitted_of
+
+
+@contextmanager
+def in_transaction(context: Context, transaction: Transaction, statement: Statement) -> Iterator[None]:
+    """While a statement of an open transaction changes definitions, with the write lock. Raises errors.Error."""
+    gateway, defining = context.gateway, context.connections.transactions.definitions
+    gateway.transactions.definitions = gateway.shared(CatalogUndo)
+    defining.lock(transaction)
+    if statement.kind is StatementKind.CREATE_TABLE:
+        check_seen(context, transaction, statement)
+    with gateway.write_lock:
+        gateway.shard_files.ensure([])  # The reference shard will tell whether it has committed.
+        uncommitted = _prepared(context, transaction, statement)
+        if uncommitted != gateway.catalog.uncommitted:
+            gateway.catalogs.publish(replace(gateway.catalog.next_version(), uncommitted=uncommitted))
+        ends_sequences = statement.kind in (StatementKind.DROP, StatementKind.ALTER) or statement.or_replace
+        sequences = gateway.sequences.as_drawn() if ends_sequences else gateway.catalog.sequences
+        with defining.alone(transaction), gateway.catalogs.watched(partial(_with_lost, gateway, sequences)):
+            yield
+
+
+def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:
+    """The way back from the rows that the transaction has written, and from what the statement changes in place."""
+    gateway, defining = context.gateway, context.connections.transactions.definitions
+    catalog = gateway.catalog
+    levels = uncommitted_of(gateway, transaction).levels if defining.level else ()
+    if defining.begin_level(transaction):
+        levels = (*levels, Level(replace(catalog, uncommitted=None, pending=None)))
+    uncommitted = Uncommitted(transaction.id, levels)
+    written = [table for key in sorted(defining.written(transaction)) if (table := catalog.table(*key))]
+    uncommitted = with_images(gateway, uncommitted, written, with_rows=True)
+    if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
+        return uncommitted
+    tables, may_lose = changed_by(gateway, statement)
+    return with_images(gateway, uncommitted, tables, with_rows=may_lose)
+
+
+def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Catalog) -> Catalog:
+    """A catalog that the statement is about to save, with the way back to the tables and sequences that it lacks.
+
+    sequences: those that there were before the statement, as far as they had come.
+    """
+    before = gateway.catalog
+    if before.uncommitted is None:
+        raise InternalError("a transaction changes definitions, and the catalog knows nothing of it")
+    if after.grouped != before.grouped:
+        raise NotSupportedError(
+            "tables over groups cannot be defined inside a transaction",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    gone = [table for table in before.ready_tables() if after.table(*table.key) is None]
+    uncommitted = with_images(gateway, before.uncommitted, gone, with_rows=True)
+    level, now = uncommitted.levels[-1], {one.key: one for one in after.sequences}
+    changed = {one.key for one in before.sequences if now.get(one.key) != one}
+    changed -= {one.key for one in level.sequences}
+    kept = (*level.sequences, *(one for one in sequences if one.key in changed))
+    return replace(after, uncommitted=uncommitted.with_last(replace(level, sequences=kept)))

@@ -1,0 +1,222 @@
+"""Statements meet definitions that a transaction has changed and not committed: they wait for its end.
+
+Who writes waits for the catalog's lock anyway. Readers take none, so they look at the catalog before they begin, and
+again when they have their snapshot.
+Promises: no statement of another session reads rows, columns, views or macros that are not committed. A table that is
+not there for it yet is missed at once, as in PostgreSQL.
+Leaves to others: making and undoing these definitions (`defining/transactional/`). Lists of the catalog show them.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+
+from ..catalog.model import Catalog
+from ..catalog.uncommitted import closed_names
+from ..errors import Error, LockTimeoutError, OperationalError, ProgrammingError, SerializationError
+from ..gateway.connections.reach import sayer
+from ..gateway.mentions import Mention, mentions
+from ..results.result import Result
+from ..sql.classify import StatementKind
+from ..sql.statement import Statement
+from ..storage import duck, interruption
+from ..transactions.locks import Mode
+from ..transactions.transaction import Transaction
+from ..transactions.transactions import CATALOG
+from ..types import Parameters
+from .context import Context
+from .switches import MovedError
+
+_STEP_S = 0.005
+_READ_NOTHING = frozenset(
+    {
+        *(StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG),
+        *(StatementKind.ADMIN, StatementKind.ACCESS, StatementKind.FILES),
+    }
+)
+_READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
+_TAKE_NAMES = frozenset(
+    {"nextval", "currval", "setval", "query", "query_table", "json_execute_serialized_sql"}
+)
+"""Functions that are told in a string what they use."""
+
+
+def run_committed(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    run: Callable[[Context, Statement, Parameters], Result],
+) -> Result:
+    """Run a statement once all that it uses is committed. Raises errors.Error; after MovedError it begins anew."""
+    catalogs, transaction = context.gateway.catalogs, context.connections.transactions.current
+    catalog = catalogs.in_force
+    if catalog.uncommitted is not None:
+        catalog = _wait(context, statement)
+    if transaction is not None and transaction.unseen:
+        check_seen(context, transaction, statement)
+    try:
+        result = run(context, statement, parameters)
+    except ProgrammingError:  # It may have missed what was being undone.
+        if statement.kind in _READS and _was_overtaken(context, statement, catalog):
+            raise MovedError from None
+        raise
+    if catalogs.uncommitted_version >= catalog.version and _was_overtaken(context, statement, catalog):
+        result.close()
+        if statement.kind in _READS:
+            raise MovedError
+        raise SerializationError(
+            "a transaction has changed the definition of a table while the statement read it",
+            hint="Send it again.",
+        )
+    return result
+
+
+@contextmanager
+def all_committed(context: Context) -> Iterator[None]:
+    """Have the write lock at a time when no other transaction has changed definitions. Raises errors.Error."""
+    gateway, began_at = context.gateway, time.monotonic()
+    while True:
+        with gateway.write_lock:
+            catalog = gateway.catalog
+            if catalog.uncommitted is None or _is_own(context, catalog):
+                yield
+                return
+        _wait_for_next(context, catalog, began_at)
+
+
+def check_seen(context: Context, transaction: Transaction, statement: Statement) -> None:
+    """Raise SerializationError if a statement uses a table that its transaction cannot see as of its snapshot."""
+    if statement.kind in _READ_NOTHING:
+        return
+    if names := _used(context, statement, (name for _, name in transaction.unseen)):
+        raise SerializationError(
+            f'"{names[0]}" was changed by a transaction that this one does not see',
+            hint="Run the transaction again from its beginning.",
+        )
+
+
+def _wait(context: Context, statement: Statement) -> Catalog:
+    """A catalog in which nothing that the statement uses is uncommitted. Raises errors.Error."""
+    gateway, began_at = context.gateway, time.monotonic()
+    while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
+        if statement.object_kind != "TASK" and not _used(context, statement, closed_names(catalog)):
+            break
+        _check_is_there(context, statement, catalog)
+        _wait_for_next(context, catalog, began_at)
+    return catalog
+
+
+def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
+    """Return when it is worth looking again at what a catalog has uncommitted. Raises errors.Error."""
+    gateway, own = context.gateway, context.connections.transactions
+    while gateway.cluster is not None and not gateway.cluster.is_primary:
+        if gateway.catalog is not catalog:
+            return
+        if own.lock_timeout_s is not None and time.monotonic() - began_at > own.lock_timeout_s:
+            raise LockTimeoutError(
+                "canceling statement due to lock timeout",
+                detail="It waited for a transaction at the primary that has changed definitions.",
+                hint="Send it again, or SET lock_timeout to a longer time.",
+            )
+        interruption.check()
+        time.sleep(_STEP_S)
+    # As for any lock, so that the wait shows in SHOW LOCKS, and deadlocks are found.
+    own.shared.locks.acquire(own.session, CATALOG, Mode.INTENTION_EXCLUSIVE, timeout_s=own.lock_timeout_s)
+    try:
+        if own.shared.definitions is not None:
+            own.shared.definitions.settle()
+    finally:
+        own.shared.locks.release(own.session, CATALOG, Mode.INTENTION_EXCLUSIVE)
+    if gateway.catalog is catalog:
+        raise OperationalError(
+            "it is not known whether a transaction that has changed definitions was committed",
+            sqlstate="55006",
+            hint="SHOW TRANSACTIONS lists it. Opening the database again finds out.",
+        )
+
+
+def _is_own(context: Context, catalog: Catalog) -> bool:
+    own = context.connections.transactions.definitions.transaction
+    return own is not None and catalog.uncommitted is not None and own.id == catalog.uncommitted.transaction
+
+
+def _is_exposed(context: Context, statement: Statement, catalog: Catalog) -> bool:
+    """Whether a statement could use what another transaction has not committed."""
+    if _is_own(context, catalog):
+        return False
+    if context.at_primary.transaction is not None:
+        return False  # Whatever it reads, it reads there.
+    return statement.kind not in _READ_NOTHING or statement.object_kind == "TASK"
+
+
+def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bool:
+    """Whether a statement without the catalog's lock may have read what was uncommitted, or still is."""
+    catalogs, current = context.gateway.catalogs, context.connections.transactions.current
+    now = catalogs.in_force
+    if now.version == begun.version or catalogs.uncommitted_version < begun.version:
+        return False
+    reads = statement.kind in _READS or statement.kind is StatementKind.COPY_TO or statement.is_temporary
+    if not reads or (current is not None and current.keeps_definitions):
+        return False
+    renewed = {table.name for table in now.ready_tables() if table.version > begun.version}
+    gone = {table.name for table in begun.ready_tables() if now.table(*table.key) is None}
+    names = closed_names(now) | renewed | gone
+    return _is_exposed(context, statement, now) and bool(_used(context, statement, names))
+
+
+def _used(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
+    """Those of the names that a statement may use. Of a query, columns and strings do not count."""
+    text, found = statement.text, _mentioned(context, statement)
+    if found and not any(one.name[-1].lower() in _TAKE_NAMES for one in found):
+        text = " ".join(part for one in found for part in one.name)
+    if context.has_own_macros or context.temporaries:
+        text = _with_temporary(context, text)
+    says = sayer(text, context.gateway.catalog)
+    return sorted(filter(says, names))
+
+
+def _mentioned(context: Context, statement: Statement) -> list[Mention]:
+    """What a query mentions; nothing for other statements, and where DuckDB's parser does not tell."""
+    if statement.kind is StatementKind.QUERY:
+        with suppress(Error), context.gateway.asking(about_rows=False) as connection:
+            return mentions(connection, [statement.text])[0]
+    return []
+
+
+def _with_temporary(context: Context, text: str) -> str:
+    """A text, followed by those of the session's own views and macros that it may use."""
+    waiting = duck.rows(
+        context.connections.gateway,
+        "SELECT view_name, sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal UNION ALL"
+        " SELECT function_name, macro_definition FROM system.main.duckdb_functions() WHERE database_name = 'temp'",
+    )
+    while used := [one for one in waiting if sayer(text, context.gateway.catalog)(one[0])]:
+        text = "\n".join([text, *(sql for _, sql in used)])
+        waiting = [one for one in waiting if one not in used]
+    return text
+
+
+def _check_is_there(context: Context, statement: Statement, catalog: Catalog) -> None:
+    """Raise ProgrammingError if a query reads a table or view that only another transaction has."""
+    gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
+    new = _relations(catalog) - _relations(before or catalog)
+    for one in _mentioned(context, statement):
+        if (
+            one.kind != "relation"
+            or gateway.is_elsewhere(one.name)
+            or one.name[-1].lower() in context.temporaries
+        ):
+            continue
+        if tuple(part.lower() for part in gateway.schema_and_name(one.name)) in new:
+            raise ProgrammingError(
+                f"Table with name {one.name[-1]} does not exist!",
+                sqlstate="42P01",
+                hint="The transaction that makes it has not committed yet.",
+            )
+
+
+def _relations(catalog: Catalog) -> set[tuple[str, ...]]:
+    views = {one.key[1:] for one in catalog.definitions if one.kind == "VIEW"}
+    return {*views, *(table.key for table in catalog.listed_tables())}
