@@ -14,7 +14,7 @@ import shutil
 import tempfile
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from ...errors import NotSupportedError, ProgrammingError
@@ -42,8 +42,11 @@ from ...storage.directory import file_error
 from ...storage.file_types import loses, written
 from ...storage.text_files.small import read_script
 from ...system_tables.grouped import clause_of
+from ...transactions.transaction import Transaction
 from ...types import Parameters, quote_identifier, quote_string
 from ..context import Context
+from ..defining.definitions import changing_definitions
+from ..uncommitted import all_committed
 from .copying_databases import copy_database
 from .importing import (
     EXACT,
@@ -74,7 +77,10 @@ def transfer(context: Context, statement: Statement, parameters: Parameters) -> 
     if parameters is not None:
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
     lexemes = significant(sql)
-    if context.connections.transactions.explicit is not None:
+    transaction = context.connections.transactions.explicit
+    if transaction is not None and lexemes[0].upper == "EXPORT" and not context.gateway.catalog.grouped:
+        return _export_own(context, transaction, statement, lexemes)
+    if transaction is not None:
         raise NotSupportedError(
             f"{lexemes[0].upper} cannot be used inside a transaction",
             sqlstate="25001",
@@ -104,6 +110,21 @@ def pragma(context: Context, lexemes: list[Lexeme]) -> Result | None:
     return result
 
 
+def _export_own(
+    context: Context, transaction: Transaction, statement: Statement, lexemes: list[Lexeme]
+) -> Result:
+    """EXPORT DATABASE of what a transaction sees. It reads by other connections, as a change of definitions does."""
+    if context.at_primary.transaction is not None or not transaction.isolation.sees_anew:
+        raise NotSupportedError(
+            "EXPORT can be used inside a transaction only at READ COMMITTED, and on the primary",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    has_own = transaction.has_written or transaction.defines
+    with changing_definitions(context, statement) if has_own else nullcontext():
+        return _export(context, statement.text, lexemes)
+
+
 def _export(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
     """EXPORT DATABASE [name TO] 'directory' [(options)]."""
     named = lexemes[2].identifier if len(lexemes) > 3 and lexemes[3].upper == "TO" else HOME
@@ -114,7 +135,7 @@ def _export(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:
     directory = Path(lexemes[at].text[1:-1].replace("''", "'"))
     options = lexemes[at + 1 :]
     with (
-        context.gateway.write_lock,
+        all_committed(context),
         outline(context.gateway) as made,
         _coming_into(directory) as folder,
     ):

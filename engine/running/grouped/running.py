@@ -12,6 +12,9 @@ from ...catalog.model import GroupedTable
 from ...errors import Error, NotSupportedError, ProgrammingError, SerializationError
 from ...results.result import Result
 from ...sql.classify import StatementKind
+from ...sql.clauses import parse_create_table
+from ...sql.declared_types import as_duckdb
+from ...sql.fingerprint import number_parameters
 from ...sql.isolation import Isolation
 from ...sql.lexer import significant
 from ...sql.statement import Statement
@@ -33,6 +36,7 @@ from .connections.home import is_primary
 from .connections.outdated import MovedPlanError, OutdatedPlanError
 from .connections.sessions import GroupSessions, sessions_of
 from .definitions import altering, tables
+from .definitions.placing import groups_for
 from .explaining import explain
 from .names.naming import EXPLAINS, find, named, target_of
 from .names.own_types import written_out
@@ -79,6 +83,16 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
         return True
     statement = with_views(context, statement)
     return statement.kind in _READ_ROWS | _CHANGES | _FED | EXPLAINS and bool(named(context, statement))
+
+
+def defines_over_groups(context: Context, statement: Statement) -> bool:
+    """Whether a definition is about tables over groups, which no transaction contains. Raises errors.Error."""
+    if statement.kind is not StatementKind.CREATE_TABLE:
+        return statement.kind in _DEFINES and bool(
+            context.gateway.catalog.grouped and named(context, statement)
+        )
+    made = parse_create_table(as_duckdb(number_parameters(statement.text))[0])
+    return find(context, made.name) is not None or bool(groups_for(context, made))
 
 
 def run(
