@@ -221,7 +221,7 @@ class Connection:
         """Whether each statement commits by itself, unless BEGIN was executed.
 
         If it is off, the first query or change begins a transaction, which `commit` or `rollback` ends. Definitions
-        (CREATE, ALTER, DROP) commit by themselves always; behind a change they are refused until it is committed.
+        (CREATE, ALTER, DROP) begin none, and commit by themselves unless a change came before, or `begin`.
         Raises ProgrammingError when it is set while a transaction is open.
         """
         return self._autocommit

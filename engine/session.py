@@ -300,7 +300,8 @@ class Session:
         is_usual = context.plans_are_shared and not context.has_own_state and not context.temporaries
         if not is_usual or self._closed or self.in_transaction or context.statement_timeout_s is not None:
             return False
-        if lookup.catalog_version != context.gateway.catalog.version:
+        catalog = context.gateway.catalog
+        if lookup.catalog_version != catalog.version or catalog.uncommitted is not None:
             return False
         if context.gateway.cluster is not None and not context.reads.is_met(context.gateway.cluster):
             return False

@@ -22,7 +22,7 @@ from ..storage.rows import HANDED_IN
 from ..system_tables.filling import system_tables_in
 from ..system_tables.protection import check_target
 from ..types import Parameters
-from . import administering, explaining, fencing, local, locks, settings, switches, truncating
+from . import administering, explaining, fencing, local, locks, settings, switches, truncating, uncommitted
 from .changing import changes, listed_rows, small_writes, temporary
 from .configuring import dependencies
 from .context import Context
@@ -289,7 +289,12 @@ def _tell_violated(context: Context, sql: str, error: IntegrityError) -> None:
 
 
 def _run_here(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run it on this node, if the session's client may."""
+    """Run it on this node."""
+    return uncommitted.run_committed(context, statement, parameters, _run_checked)
+
+
+def _run_checked(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run it, if the session's client may."""
     sql = statement.written
     if len(sql) >= listed_rows.SHORTEST_TEXT and not parameters:
         result = listed_rows.run_listed(
