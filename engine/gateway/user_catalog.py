@@ -20,6 +20,7 @@ from ..sql.full_names import with_full_names
 from ..sql.sequences import at_gateway_sql
 from ..storage import duck
 from ..types import quote_string
+from . import shown_triggers
 from .fixed_names import SCHEMA as VIEWS
 from .home import HOME
 from .own_settings import READER, rows_sql
@@ -142,7 +143,14 @@ FUNCTIONS = {
     "duckdb_schemas": _without_ours("duckdb_schemas"),
     "duckdb_sequences": _without_ours("duckdb_sequences"),
     "duckdb_types": _without_ours("duckdb_types"),
-    "duckdb_triggers": _without_ours("duckdb_triggers"),
+    "duckdb_triggers": f"""
+        {_without_ours("duckdb_triggers")}
+        UNION ALL BY NAME
+        SELECT t.*, s.database_name, s.database_oid, s.oid AS schema_oid, s.tags, false AS temporary
+        FROM {shown_triggers.VIEW} AS t
+        JOIN system.main.duckdb_schemas() AS s
+          ON s.database_name = '{HOME}' AND lower(s.schema_name) = lower(t.schema_name)
+    """,
     "duckdb_functions": f"""
         SELECT * FROM system.main.duckdb_functions()
         WHERE (database_name IS NULL OR schema_name IS NULL OR NOT {_IS_OURS})
@@ -173,7 +181,7 @@ def make(connection: duck.Connection) -> None:
     macros = [_table_macro(name, query) for name, query in FUNCTIONS.items()]
     schemas = [f"CREATE SCHEMA IF NOT EXISTS {schema}" for schema in (SCHEMA, f"{HOME}.{VIEWS}")]
     # One text, so that a thread that does it waits once, not for each, until those that run Python let it go on.
-    duck.execute(connection, ";".join([*schemas, *macros, _reader({})]))
+    duck.execute(connection, ";".join([*schemas, shown_triggers.view_sql(()), *macros, _reader({})]))
 
 
 def show_settings(connection: duck.Connection, values: Mapping[str, str]) -> None:
