@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any
 
 from duckraft.engine.errors import Error, InternalError, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.pg_catalog.filling import refresh
@@ -29,6 +29,7 @@ from duckraft.engine.types import Column
 from ..connection import ConnectionLost
 from ..server import RUN_WHILE_PAUSED, Listening
 from . import messages, writer
+from .link import Link
 from .lookups import LookupSeries, binds_lookup, lookup_series
 from .preparing import (
     DEFINITIONS,
@@ -40,6 +41,7 @@ from .preparing import (
     is_silent,
     leaves_nothing,
 )
+from .repeated_inserts import ANSWERS, TAG, insert_ahead
 from .row_stream import RowStream
 from .shapes import Shape, shape_of, shape_of_text
 from .state import ClientState
@@ -51,42 +53,6 @@ from .values import takes_arrow
 from .written import with_digits
 
 log = logging.getLogger("duckraft.postgres")
-
-
-class Link(Protocol):
-    """The way to the client, for the thread that handles its messages."""
-
-    def send(self, data: bytes) -> None:
-        """Send bytes, with the next `flush` at the latest."""
-        ...
-
-    def flush(self) -> None:
-        """Send what was gathered."""
-        ...
-
-    def receive(self) -> messages.Message:
-        """The next message, when it has come."""
-        ...
-
-    def peek(self, ahead: int = 0) -> messages.Message | None:
-        """The next message, or one so many behind it, if it has come. It stays where it is."""
-        ...
-
-    def wait_while_paused(self) -> None:
-        """Wait while the server lets no statements begin."""
-        ...
-
-    def failed(self) -> None:
-        """The message that is handled has failed: those up to the next Sync are passed over."""
-        ...
-
-    def copy_in(self) -> None:
-        """From now on the client sends rows."""
-        ...
-
-    def copied(self) -> None:
-        """It does not any more."""
-        ...
 
 
 @dataclass(slots=True)
@@ -301,6 +267,8 @@ class Backend:
             return
         if portal.result is None:
             self._enter(prepared, alone=self._is_alone())
+            if prepared.kind is StatementKind.INSERT and not message.portal and self._repeat(portal):
+                return
             portal.result = self._start(prepared, portal.values)
         result = portal.result
         count, suspended = 0, False
@@ -321,6 +289,18 @@ class Backend:
             self._preparer.notice_run(prepared)
         self._complete(tag(result, count))
         self._settle()
+
+    def _repeat(self, portal: Portal) -> bool:
+        """Run an INSERT together with those like it that wait, and answer them all; whether that was done."""
+        link, values = self._link, portal.values or ()
+        count = insert_ahead(self._state, portal.prepared, values, link.peek, self._preparer.in_duckdb)
+        if count:
+            portal.over = True
+            kinds = [type(link.receive()) for _ in range(count)]
+            self._counts.statements += 1 + kinds.count(messages.Execute)
+            self._complete(TAG)
+            link.send(b"".join(ANSWERS[kind] for kind in kinds))
+        return count > 0
 
     def _close(self, message: messages.Close) -> None:
         self.repeats = False

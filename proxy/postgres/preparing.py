@@ -28,10 +28,11 @@ from duckraft.engine.pg_catalog.types import (
 from duckraft.engine.running.describing import Described, parameter_count
 from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.explain import parse_explain
-from duckraft.engine.sql.listed import with_first_row
+from duckraft.engine.sql.listed import LONG, with_first_row
 from duckraft.engine.sql.literals import selects_literals
 from duckraft.engine.types import Column
 
+from .long_inserts import find_long_insert
 from .shapes import Shape
 from .state import ClientState
 from .statements.copying import CopyIn, CopyOut
@@ -89,6 +90,8 @@ _SEQUENCE = re.compile(r"\s*create\s+sequence\s", re.IGNORECASE)
 _OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
 _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGNORECASE)
 """No table has others that inherit from it."""
+_LONG_NUMBER = re.compile(r"[0-9]\.[0-9]{14}")
+"""Has the engine leave a list of literals to DuckDB's parser."""
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
 _SEEN_OFTEN = 2
 """From so many runs on, finding out whether a statement is a lookup pays."""
@@ -103,7 +106,8 @@ class Prepared:
     own: one of PostgreSQL's that the engine lacks. is_literal: it gives the same row each time. is_catalog: it is about
     PostgreSQL's catalog. has_run: what it reads of that must be filled anew. shapes: of its rows, by the formats that
     were asked for. runs: how often it was run, while that matters. lookup: what it looks up, if it is known to do so.
-    written: what it writes into columns that take less than DuckDB would say.
+    written: what it writes into columns that take less than DuckDB would say. may_repeat: False once it is known that
+    its runs cannot be put together (`repeated_inserts.py`).
     """
 
     sql: str
@@ -120,6 +124,7 @@ class Prepared:
     lookup: Lookup | None = None
     translation: Translation | None = None
     written: Written | None = None
+    may_repeat: bool = True
 
     @property
     def query(self) -> str:
@@ -141,7 +146,12 @@ class Preparer:
         """Look at one statement. Raises errors.Error if parameters are open and it could not run."""
         if self._is_console:
             return self._prepare_admin(sql)
-        if (short := with_first_row(sql)) is not None and ZONED.search(sql) is None:
+        short = with_first_row(sql)
+        if len(sql) >= LONG and (short is None or _LONG_NUMBER.search(sql)):
+            listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
+            if listed is not None:
+                return Prepared(sql, sql, listed.kind, listed.types, listed)
+        if short is not None and ZONED.search(sql) is None:
             # What other rows of literals can change is looked at in the whole text, and nothing else.
             one = self.prepare(short, declared)
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
@@ -182,6 +192,10 @@ class Preparer:
             translation=translation,
             written=bounded,
         )
+
+    def in_duckdb(self, sql: str) -> str:
+        """The text that is run for a statement without parameters. Raises errors.Error."""
+        return self.prepare(sql, ()).text
 
     def _prepare_admin(self, sql: str) -> Prepared:
         """A statement in the database `admin`. Raises errors.Error for all but admin statements."""

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 import pytest
 
 from duckraft.engine.sql import listed
 from duckraft.proxy.postgres import backend, messages, preparing
+from duckraft.proxy.postgres.long_inserts import LongInsert
 from tests.proxy.postgres.messaging import Client
 
 _ROWS = ", ".join(f"({number}, 'name {number}')" for number in range(10, 1_000))
@@ -36,3 +39,54 @@ def test_what_does_not_fit_into_a_column_is_refused_in_every_row(client: Client)
     assert client.session.execute("SELECT count(*) FROM u").fetchall() == [(0,)]
     assert client.say(messages.Query(f"INSERT INTO u VALUES {_ROWS}")) == "C(INSERT 0 990) ZI"
     assert client.session.execute("SELECT count(*) FROM u").fetchall() == [(990,)]
+
+
+_WITH_CASTS = (
+    r"({0}::bigint, 'it''s {0}', 0.14285714285714285, TRUE, '2026-01-02T03:04:05'::timestamp),"
+    r" ( -{0}, E'a\\b', 1e-05, NULL, NULL)"
+)
+_INTO = "INSERT INTO u VALUES "
+
+
+def with_casts(client: Client, last: str = "") -> str:
+    client.say(messages.Query("CREATE TABLE u (id BIGINT, n VARCHAR(9), x FLOAT, b BOOLEAN, made TIMESTAMP)"))
+    return _INTO + ", ".join(map(_WITH_CASTS.format, range(1, 101))) + last
+
+
+def test_a_list_with_casts_is_handed_in(client: Client) -> None:
+    sql = with_casts(client)
+    assert client.say(messages.Parse("s", sql, ())) == "1"
+    assert isinstance(client.backend._statements["s"].own, LongInsert)
+    assert client.say(messages.Query(sql)) == "C(INSERT 0 200) ZI"
+    assert client.session.execute("FROM u WHERE abs(id) = 7 ORDER BY id").fetchall() == [
+        (-7, "a\\b", 1e-05, None, None),
+        (7, "it's 7", 1 / 7, True, datetime(2026, 1, 2, 3, 4, 5)),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("last", "answer", "rows"),
+    [
+        (", (0, 1.50::int, 1, true, NULL)", "C(INSERT 0 201) ZI", [("2",)]),
+        (", (0, upper('a'), 1, true, NULL)", "C(INSERT 0 201) ZI", [("A",)]),
+        (", (0, 'far too long', 1, true, NULL)", "E(22001) ZI", []),
+        (", (0, 'a', 1, true)", "E(42601) ZI", []),
+        (", (", "E(42601) ZI", []),
+    ],
+)
+def test_any_row_may_be_of_another_kind(client: Client, last: str, answer: str, rows: list[object]) -> None:
+    assert client.say(messages.Query(with_casts(client, last))) == answer
+    assert client.session.execute("SELECT n FROM u WHERE id = 0").fetchall() == rows
+
+
+def test_parameters_get_the_types_of_their_columns_and_follow_the_table(client: Client) -> None:
+    client.say(messages.Query("CREATE OR REPLACE TABLE t (id BIGINT PRIMARY KEY, n TEXT)"))
+    sql = "INSERT INTO t VALUES " + ", ".join(f"(${n}::BIGINT, ${n + 1})" for n in range(1, 1000, 2))
+    client.say(messages.Parse("s", sql, ()))
+    assert client.backend._statements["s"].types == (20, 25) * 500
+    values = tuple(f"0{n}".encode() for n in range(10, 1010))
+    run = (messages.Bind("", "s", (), values, ()), messages.Execute("", 0), messages.Sync())
+    for change, expected in (("SELECT 1", "011"), ("ALTER TABLE t ALTER n TYPE INTEGER", 11)):
+        client.say(messages.Query("DELETE FROM t"), messages.Query(change))
+        assert client.say(*run) == "2 C(INSERT 0 500) ZI"
+        assert client.session.execute("SELECT n FROM t WHERE id = 10").fetchall() == [(expected,)]

@@ -1,0 +1,121 @@
+"""A long list of rows with casts or parameters, as pandas sends it: it is handed to the engine as Arrow.
+
+DuckDB would take ten times as long to parse it, as often as rights, types and shards are asked about.
+Promises: the rows are those that the statement says. Leaves to others: lists of plain literals, which the engine reads
+by itself (`duckraft.engine.sql.listed`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from duckraft.engine.pg_catalog.types import duckdb_type, pg_type
+from duckraft.engine.results.result import Result
+from duckraft.engine.running.changing.pinned import MOST_KEYS
+from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.types import Parameters, quote_identifier
+
+from .inserted_rows import Destination, Rows, Takes, destination_of, rows_in
+from .statements.statement import Statement
+
+if TYPE_CHECKING:
+    from .state import ClientState
+
+
+class LongInsert(Statement):
+    """One such statement. types: the OIDs of its parameters. in_duckdb: as for `destination_of`."""
+
+    kind = StatementKind.INSERT
+
+    def __init__(
+        self,
+        state: ClientState,
+        sql: str,
+        rows: Rows,
+        types: tuple[int, ...],
+        in_duckdb: Callable[[str], str],
+    ) -> None:
+        self.types = types
+        self._state = state
+        self._sql = sql
+        self._rows = rows
+        self._in_duckdb = in_duckdb
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Insert the rows, into the table as it is now."""
+        import pyarrow as pa
+
+        given = () if parameters is None or isinstance(parameters, Mapping) else parameters
+        into = destination_of(self._state.session, self._rows, self._in_duckdb)
+        if into is None:
+            return self._state.run(self._sql, parameters)
+        values = [[_value(text, given) for text in column] for column in self._rows.values]
+        into.check_bounds(values)
+        if not all(map(_are_certain, into.takes, self._rows.values, values)):
+            return self._state.run(self._sql, parameters)
+        texts = [
+            pa.array([None if one is None else str(one) for one in column], pa.string()) for column in values
+        ]
+        rows = pa.table(texts, names=[f"c{at}" for at in range(len(texts))]).to_reader()
+        casts = ", ".join(f"CAST(c{at} AS {column.type})" for at, column in enumerate(into.columns))
+        text = f"{into.head} SELECT {casts} FROM {quote_identifier(HANDED_IN)}"
+        return self._state.session.execute(text, rows=rows, written=self._sql)
+
+
+def find_long_insert(
+    state: ClientState, sql: str, declared: Sequence[int], in_duckdb: Callable[[str], str]
+) -> LongInsert | None:
+    """The one in `sql`; None for another statement. declared: the OIDs that the client gave. Raises errors.Error."""
+    rows = rows_in(sql)
+    if (
+        rows is None or len(rows.values[0]) <= MOST_KEYS
+    ):  # So few are locked by their keys, which no query's are.
+        return None
+    into = destination_of(state.session, rows, in_duckdb)
+    types = None if into is None else _types(rows, into, declared)
+    if into is None or types is None:
+        return None
+    for takes, column in zip(into.takes, rows.values, strict=True):
+        literals = [text for text in column if text[0] != "$"]
+        if not _are_certain(takes, literals, [_value(text, ()) for text in literals]):
+            return None
+    return LongInsert(state, sql, rows, types, in_duckdb)
+
+
+def _types(rows: Rows, into: Destination, declared: Sequence[int]) -> tuple[int, ...] | None:
+    """Of the parameters: as they were declared, or those of their columns. None unless each stands there once."""
+    placed = sorted(
+        (int(text[1:]), oid)
+        for oid, texts in zip([pg_type(column.type).oid for column in into.columns], rows.values, strict=True)
+        for text in texts
+        if text[0] == "$"
+    )
+    if [number for number, _ in placed] != list(range(1, max(len(placed), len(declared)) + 1)):
+        return None
+    given = (*declared, *[0] * (len(placed) - len(declared)))
+    return tuple(one if duckdb_type(one) else oid for one, (_, oid) in zip(given, placed, strict=True))
+
+
+def _value(text: str, parameters: Sequence[Any]) -> Any:
+    """That of a parameter; of a literal its text, without quotes."""
+    if text[0] == "$":
+        return parameters[int(text[1:]) - 1]
+    if text[0] == "'":
+        return text[1:-1].replace("''", "'")
+    if text[-1] == "'":
+        return text[2:-1].replace("''", "'").replace("\\\\", "\\")
+    return None if text[0] in "nN" else text
+
+
+def _are_certain(takes: Takes, texts: Sequence[str], values: Sequence[Any]) -> bool:
+    """Whether a column makes of the text of each value what it would make of the value. texts: as they are written."""
+    fits = re.compile(takes.texts).fullmatch
+    return all(
+        (type(value) in takes.kinds if text[0] == "$" else (text[-1] == "'") == takes.is_quoted)
+        and fits(str(value))
+        for text, value in zip(texts, values, strict=True)
+        if value is not None
+    )

@@ -1,0 +1,117 @@
+"""An INSERT of one row that a client runs again and again without waiting, as `executemany` does: run as lists of rows.
+
+DuckDB takes about as long for one row as for a short list. Promises: the client cannot tell. The lists are so short
+that they lock what their rows would; if one fails, all are undone, and the rows are run one by one.
+Leaves to others: the transaction that they are in, and answering (`backend.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain, count
+from typing import Any
+
+from duckraft.engine.errors import DataError, Error, IntegrityError
+from duckraft.engine.running.changing.dealt import MOST_ROWS
+from duckraft.engine.running.changing.events import TableTriggers
+
+from . import messages, writer
+from .inserted_rows import Destination, destination_of, rows_in
+from .preparing import Prepared, decoded
+from .state import ClientState
+
+Peek = Callable[[int], messages.Message | None]
+
+TAG = "INSERT 0 1"
+ANSWERS: dict[type, bytes] = {
+    messages.Bind: writer.bind_complete(),
+    messages.Describe: writer.no_data(),
+    messages.Execute: writer.command_complete(TAG),
+}
+"""To the messages of a row that was inserted ahead."""
+
+_SAVEPOINT = "duckraft_repeated"
+
+
+def insert_ahead(
+    state: ClientState, prepared: Prepared, values: Sequence[Any], peek: Peek, in_duckdb: Callable[[str], str]
+) -> int:
+    """Insert a row together with those that wait behind it. Returns how many messages these are; 0 if nothing was done.
+
+    peek: gives a message that has come, so many ahead. in_duckdb: as for `destination_of`. Raises errors.Error.
+    """
+    if not prepared.may_repeat or peek(3 * MOST_ROWS) is None or not state.in_transaction:
+        return 0
+    into = _destination(state, prepared, in_duckdb)
+    if into is None:
+        prepared.may_repeat = False
+        return 0
+    runs = list(_waiting(state, prepared, into, peek)) if _fit(into, values) else []
+    # Whole lists only, which are of one shape. The rest waits for more.
+    del runs[max(len(runs) - (len(runs) + 1) % MOST_ROWS, 0) :]
+    if not runs:
+        return 0
+    session = state.session
+    session.execute(f"SAVEPOINT {_SAVEPOINT}")
+    try:
+        _insert(state, prepared, into, [values, *(row for row, _ in runs)])
+    except (DataError, IntegrityError):
+        session.execute(f"ROLLBACK TO {_SAVEPOINT}")
+        prepared.may_repeat = False
+    session.execute(f"RELEASE {_SAVEPOINT}")
+    return runs[-1][1] if prepared.may_repeat else 0
+
+
+def _destination(
+    state: ClientState, prepared: Prepared, in_duckdb: Callable[[str], str]
+) -> Destination | None:
+    """Where a statement puts its parameters, if it does nothing else, and no row can tell which came before it."""
+    rows = rows_in(prepared.sql)
+    if rows is None or rows.values != [[f"${number}"] for number in range(1, len(prepared.types) + 1)]:
+        return None
+    into = destination_of(state.session, rows, in_duckdb)
+    if into is None or any(key.parent_key == into.table.key for key in into.table.foreign_keys):
+        return None
+    return None if into.table.key in state.session.context.gateway.shared(TableTriggers).by_table() else into
+
+
+def _waiting(
+    state: ClientState, prepared: Prepared, into: Destination, peek: Peek
+) -> Iterator[tuple[list[Any], int]]:
+    """The values of each further run of the statement, and how many messages there are up to its end.
+
+    A driver prepares the same text once for each mix of types, such as with and without a NULL.
+    """
+    ahead = 0
+    while isinstance(bind := peek(ahead), messages.Bind) and not bind.portal:
+        other: Prepared | None = state.statements.get(bind.statement)
+        ahead += 2 if peek(ahead + 1) == messages.Describe("P", "") else 1
+        execute = peek(ahead)
+        if other is None or other.sql != prepared.sql or len(bind.values) != len(other.types):
+            return
+        if not isinstance(execute, messages.Execute) or execute.portal:
+            return
+        try:
+            values = decoded(bind.values, other.types, bind.formats)
+        except Error:
+            return  # It is told in its turn.
+        if not _fit(into, values):
+            return
+        ahead += 1
+        yield values, ahead
+
+
+def _fit(into: Destination, values: Sequence[Any]) -> bool:
+    return len(values) == len(into.takes) and all(
+        value is None or type(value) in takes.kinds for takes, value in zip(into.takes, values, strict=True)
+    )
+
+
+def _insert(state: ClientState, prepared: Prepared, into: Destination, rows: Sequence[Sequence[Any]]) -> None:
+    into.check_bounds(list(zip(*rows, strict=True)))
+    numbers = count(1)
+    marks = (", ".join(f"${next(numbers)}" for _ in into.columns) for _ in range(MOST_ROWS))
+    text = f"{into.head} VALUES ({'), ('.join(marks)})"
+    for start in range(0, len(rows), MOST_ROWS):
+        values = list(chain.from_iterable(rows[start : start + MOST_ROWS]))
+        state.session.execute(text, values, written=prepared.sql)
