@@ -29,7 +29,7 @@ from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
 from .running import dispatch
 from .running.changing.handing_in import handed_in
-from .running.configuring import profiling
+from .running.configuring import on_commit, profiling
 from .running.context import Context
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
@@ -193,6 +193,8 @@ class Session:
 
     def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> tuple[str, Result]:
         """Run a statement in DuckDB's SQL: the text that it came to, and its result."""
+        if self.context.on_commit:
+            on_commit.catch_up(self.context)
         resolved = self.resolution(sql)
         if resolved is None:
             return sql, self._run_resolved(sql, parameters, rows)

@@ -153,7 +153,7 @@ def _behind_prefix(lexemes: _Lexemes) -> int:
         index += 1
         if lexemes[index : index + 1] and lexemes[index].text == "(":
             index = (matching_parenthesis(lexemes, index) or index) + 1
-        while words[index : index + 1] and words[index] in ("ANALYZE", "VERBOSE", "ROUTE"):
+        while words[index : index + 1] and words[index] in ("ANALYZE", "ANALYSE", "VERBOSE", "ROUTE"):
             index += 1
     elif words[index : index + 1] == ["PREPARE"] and "AS" in words:
         index = words.index("AS") + 1

@@ -13,9 +13,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from ..catalog.model import Table
 from ..catalog.triggers import triggers_of
-from ..errors import DataError, Error
+from ..errors import DataError, Error, NotSupportedError
 from ..shards.definitions import constraints_of
+from ..shards.names import shard_table
+from ..shards.states import STATE, has_states
 from ..sql.constraints import columns_at, cut_foreign_keys, without_foreign_keys
 from ..sql.insert import CopyParts, parse_copy
 from ..sql.lexer import significant
@@ -280,11 +283,23 @@ def _make(
 def _exportable(gateway: Gateway, definition: Definition) -> Definition:
     """The definition of a reference table without its foreign keys if it refers to itself, which DuckDB exports not."""
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
+    if table is not None and STATE in definition.sql:
+        _check_has_no_states(gateway, table)
     if table is None or not table.is_reference:
         return definition
     _, clauses = cut_foreign_keys(definition.sql[columns_at(definition.sql) :])
     refers = any(clause.parent[-1].lower() == table.name.lower() for clause in clauses)
     return bare_table(definition) if refers else definition
+
+
+def _check_has_no_states(gateway: Gateway, table: Table) -> None:
+    with gateway.asking(about_rows=False) as connection:
+        described = duck.rows(connection, f"DESCRIBE {shard_table(table, 0)}")
+    if has_states([Column(*row[:2]) for row in described]):
+        raise NotSupportedError(
+            f'"{table.name}" holds states of aggregates, whose types DuckDB cannot write',
+            hint="Put finalize(…) of them into another table, and drop this one.",
+        )
 
 
 def bare_table(definition: Definition) -> Definition:

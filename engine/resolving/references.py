@@ -249,6 +249,9 @@ class _Reader:
             self._begin(level, _Clause.WITH, index + level.is_recursive)
         elif word == "REFERENCES":
             level.wants = _PARENT
+        elif word == "TABLE" and before in ("OLD", "NEW") and behind:
+            alias = self._lexemes[min(index + 1 + (behind == "AS"), len(self._lexemes) - 1)]
+            level.expressions |= {folded(alias.identifier)}  # The rows for which a trigger runs.
         elif word in ("TABLE", "INTO") or (word, before) == ("WITH", "COLOCATE"):
             level.clause, level.wants = _Clause.OTHER, _TARGET
         elif (

@@ -92,6 +92,8 @@ class Context:
         self.has_own_state = False
         self.temporaries: frozenset[str] = frozenset()
         """The folded names of its temporary tables and views."""
+        self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
+        """By these names, what is done to a table when a transaction ends, and the one in which it was seen last."""
         self.noted_in: Transaction | None = None
         """The transaction that was open when these were noted."""
         self.binding = "auto"

@@ -16,6 +16,7 @@ from ..results.result import Result
 from ..sql import nesting
 from ..sql.classify import StatementKind
 from ..sql.isolation import Isolation
+from ..sql.sequences import draws
 from ..sql.statement import Statement
 from ..storage import duck, interruption
 from ..storage.rows import HANDED_IN
@@ -24,7 +25,7 @@ from ..system_tables.protection import check_target
 from ..types import Parameters
 from . import administering, explaining, fencing, local, locks, settings, switches, truncating, uncommitted
 from .changing import changes, listed_rows, small_writes, temporary
-from .configuring import dependencies
+from .configuring import dependencies, on_commit
 from .context import Context
 from .defining import definitions
 from .permitting import permission
@@ -80,6 +81,13 @@ def _create_table(context: Context, statement: Statement, parameters: Parameters
     return create(context, statement, parameters)
 
 
+def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from .defining.drawn_columns import add_drawn_column
+
+    added = add_drawn_column(context, statement) if draws(statement.text) else None
+    return added or definitions.define(context, statement, parameters)
+
+
 _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.QUERY: queries.run_query,
     StatementKind.EXPLAIN: explaining.explain,
@@ -103,7 +111,7 @@ _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.CREATE_SEQUENCE: definitions.define,
     StatementKind.COMMENT: definitions.define,
     StatementKind.DROP: definitions.define,
-    StatementKind.ALTER: definitions.define,
+    StatementKind.ALTER: _alter,
     StatementKind.TRANSACTION: _transact,
     StatementKind.LOCK: locks.lock,
     StatementKind.ADVISORY: locks.advisory,
@@ -385,10 +393,13 @@ def _run_unknown(
     answered = settings.shown(context, sql) or local.called(context, sql)
     if answered is not None:
         return answered
-    if statement.names_files:
-        result = _run_with_files(context, statement, parameters, is_hidden=is_hidden)
+    road = _run_with_files if statement.names_files else _run_classified
+    if statement.is_temporary and statement.kind is StatementKind.CREATE_TABLE:
+        result = on_commit.create(
+            context, statement, lambda one: road(context, one, parameters, is_hidden=is_hidden)
+        )
     else:
-        result = _run_classified(context, statement, parameters, is_hidden=is_hidden)
+        result = road(context, statement, parameters, is_hidden=is_hidden)
     if statement.is_temporary or (context.temporaries and statement.kind in _OF_NAMES):
         temporary.note_temporaries(context)
     if statement.kind in _MAY_NAME or (context.has_named and statement.kind is StatementKind.TRANSACTION):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
@@ -17,10 +18,13 @@ from ..results.result import Result
 from ..results.row_source import BATCH_ROWS
 from ..shards.binding import attached_sql
 from ..sql.classify import StatementKind
+from ..sql.clauses import parse_create_table
 from ..sql.explain import ExplainParts, parse_explain
 from ..sql.fingerprint import number_parameters
+from ..sql.lexer import significant
 from ..sql.locking import without_row_locks
 from ..sql.statement import Statement
+from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Column, Parameters, Row
 from . import prepared
@@ -45,10 +49,17 @@ _CHANGES = frozenset(
         StatementKind.COPY_FROM,
     }
 )
+_WITHOUT_PLAN = frozenset(
+    {
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
+        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT),
+        *(StatementKind.COPY_TO, StatementKind.SETTING, StatementKind.CHECKPOINT, StatementKind.ATTACHMENT),
+    }
+)
 
 
 def explain(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """EXPLAIN: the plan as lines of text or as one JSON value; with ANALYZE also what running it cost."""
+    """EXPLAIN: the plan as lines of text, or as one value in another format; with ANALYZE also what running it cost."""
     sql = statement.text
     parts = parse_explain(sql)
     executed = prepared.unfolded(context, sql, parts.body_start, parameters)
@@ -64,11 +75,37 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
     if inner.kind in _CHANGES:
         with part_of_statement(parts.body_start):
             return _explain_change(context, inner, parameters, parts)
+    if inner.kind in _WITHOUT_PLAN:
+        with part_of_statement(parts.body_start):
+            return _explain_other(context, inner, parameters, parts)
     raise NotSupportedError(
         f"EXPLAIN does not take {inner.kind.value.upper()}",
-        hint="It takes queries, INSERT, UPDATE, DELETE, MERGE, TRUNCATE and COPY … FROM.",
+        hint="It takes queries, changes of rows and of definitions, COPY and settings.",
         position=parts.body_start + 1,
     )
+
+
+def _explain_other(
+    context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
+) -> Result:
+    """A statement that has no plan of its own: what it is, and with ANALYZE how long it took."""
+    if statement.kind is StatementKind.CREATE_TABLE:
+        create = parse_create_table(statement.text)
+        if create.query is not None and not parts.analyze:
+            return _explain_query(
+                context, create.query, parameters, replace(parts, body_start=create.query_start)
+            )
+    else:
+        duck.parse(context.connections.gateway, statement.text)
+    verb = " ".join(filter(None, (significant(statement.text)[0].upper, statement.object_kind)))
+    values: Values = {"tier": "other", "statement": verb}
+    lines = [verb]
+    if parts.analyze:
+        start = time.perf_counter()
+        context.run(statement.text, parameters).close()
+        values["execution_ms"] = round((time.perf_counter() - start) * 1000, 3)
+        lines.append(f"  total: {values['execution_ms']:,.1f} ms")
+    return told(lines, values, parts)
 
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
@@ -175,8 +212,15 @@ def _explain_change(
 
 def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
     """A plan in the form that an EXPLAIN asks for."""
+    if parts.format == "text":
+        tree = None if values["tier"] == "other" else values
+        return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=tree)
     if parts.format != "json":
-        return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=values)
+        from ..planner.drawing import drawn
+
+        # Only DuckDB has these formats, and who asks for them expects its columns.
+        row = ("analyzed_plan" if parts.analyze else "physical_plan", drawn(values, parts.format))
+        return Result([Column("explain_key", _TEXT), Column("explain_value", _TEXT)], "EXPLAIN", rows=[row])
     text = json.dumps(values, ensure_ascii=False, indent=2)
     return Result([Column("plan", "JSON")], "EXPLAIN", rows=[(text,)])
 

@@ -19,7 +19,7 @@ from .context import Context
 from .reading.memory import make_room
 from .reading.row_numbers import numbered
 
-_VERBS = frozenset({"VACUUM", "ANALYZE", "FULL", "VERBOSE"})
+_VERBS = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
 
 
 def gateway_statement(context: Context, statement: Statement, parameters: Parameters) -> Result:

@@ -9,6 +9,7 @@ from ..sql.names import check_spelling
 from ..storage import duck, shard
 from ..types import Column, quote_identifier
 from .definitions import OF_TABLE, generated_columns
+from .states import as_values, has_states
 
 
 def shape_on(connection: duck.Connection, number: int, schema: str, name: str) -> Shape:
@@ -41,4 +42,8 @@ def read_shape(connection: duck.Connection, database: str, schema: str, name: st
     columns = tuple(Column(str(row[0]), str(row[1])) for row in described)
     for number, column in enumerate(columns):
         check_spelling(column.name, [other.name for other in columns[:number]])
+    if has_states(columns):
+        return Shape(
+            as_values(connection, table, columns), primary, keys, foreign, generated, has_states=True
+        )
     return Shape(columns, primary, keys, foreign, generated)

@@ -1,4 +1,4 @@
-"""The options of EXPLAIN, as PostgreSQL writes them: `EXPLAIN ANALYZE …`, `EXPLAIN (ANALYZE, FORMAT json) …`."""
+"""The options of EXPLAIN: `EXPLAIN ANALYZE …`, `EXPLAIN (ANALYZE, FORMAT json) …`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from .lexer import Kind, Lexeme, matching_parenthesis, significant
 
 _TRUE = frozenset({"TRUE", "ON", "1"})
 _FALSE = frozenset({"FALSE", "OFF", "0"})
-FORMATS = ("text", "json")
+_ANALYZE = ("ANALYZE", "ANALYSE")
+FORMATS = ("text", "json", "yaml", "html", "graphviz", "mermaid")
+_AS_TEXT = frozenset({"default", "compact", "query_tree", "query_tree_optimizer", "no_output"})
+"""DuckDB's other names and kinds of text."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +27,7 @@ class ExplainParts:
 def parse_explain(sql: str) -> ExplainParts:
     """The parts of a statement that begins with EXPLAIN. Raises ProgrammingError for an option that is not one."""
     lexemes = significant(sql)
-    if len(lexemes) > 1 and lexemes[1].upper == "ANALYZE":
+    if len(lexemes) > 1 and lexemes[1].upper in _ANALYZE:
         return ExplainParts(_start(lexemes, 2), analyze=True)
     closing = matching_parenthesis(lexemes, 1) if len(lexemes) > 2 and lexemes[1].text == "(" else None
     if closing is None or _is_query(lexemes[2]):
@@ -32,7 +35,7 @@ def parse_explain(sql: str) -> ExplainParts:
     analyze, form = False, "text"
     for option in _options(lexemes, 2, closing):
         match option[0].upper:
-            case "ANALYZE":
+            case "ANALYZE" | "ANALYSE":
                 analyze = _boolean(option)
             case "FORMAT":
                 form = _format(option)
@@ -76,6 +79,8 @@ def _format(option: list[Lexeme]) -> str:
     value = _value(option)
     if value is None:
         raise _refused("FORMAT requires a parameter", option[0])
+    if value.lower() in _AS_TEXT:
+        return "text"
     if value.lower() not in FORMATS:
         raise _refused(f'unrecognized value for EXPLAIN option "format": "{value}"', option[1], "22023")
     return value.lower()
@@ -95,5 +100,5 @@ def _refused(message: str, lexeme: Lexeme, sqlstate: str = "42601") -> Programmi
         message,
         sqlstate=sqlstate,
         position=lexeme.start + 1,
-        hint="The options are ANALYZE [true|false] and FORMAT text|json.",
+        hint=f"The options are ANALYZE [true|false] and FORMAT {'|'.join(FORMATS)}.",
     )

@@ -6,6 +6,7 @@ import re
 from pathlib import PurePath
 
 from ..errors import ProgrammingError
+from ..gateway.home import HOME
 from ..gateway.own_settings import OWN
 from ..gateway.user_catalog import FUNCTIONS
 from ..sql.classify import StatementKind
@@ -56,6 +57,10 @@ def check_target(statement: Statement) -> None:
             # DuckDB would call the database as the file is called.
             raise _refused(lexeme)
     first = start_of_target(lexemes)
+    if statement.kind is StatementKind.ALTER and first < len(lexemes):
+        is_home = lexemes[1].upper == "DATABASE" and lexemes[first].identifier.lower() == HOME
+        if is_home:  # Everything at the gateway is found by this name.
+            raise _refused(lexemes[first])
     found = name_at(lexemes, first)
     if found is None:
         return

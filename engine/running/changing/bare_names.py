@@ -18,6 +18,9 @@ from ...storage import duck
 from ...types import quote_identifier
 from .unsteady import is_value_word
 
+SOURCE_ROW = "duckraft source row"
+"""A struct with the columns of a source that is a join, and so has no name to put in front of them."""
+
 
 def qualifiers(
     connection: duck.Connection, parts: ChangeParts, alias: str, columns: Sequence[str]
@@ -27,12 +30,10 @@ def qualifiers(
     alias: of the target. columns: the names of its columns; others are not ambiguous.
     """
     source = None if parts.source is None else relation_name(parts.source.text)
-    relations = {Match.BY_TARGET: source, Match.BY_SOURCE: alias}
+    relations = {Match.BY_TARGET: source or SOURCE_ROW, Match.BY_SOURCE: alias}
     known = {column.lower() for column in columns}
     found: dict[int, str] = {}
     for match, relation in relations.items():
-        if relation is None:
-            continue
         pieces = [
             piece
             for clause in parts.clauses

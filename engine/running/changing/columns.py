@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from ...catalog.model import Table
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
-from ...shards.definitions import defaults_and_generated
+from ...shards.definitions import generated_columns
 from ...shards.names import shard_table
+from ...shards.states import has_states
 from ...sql.sequences import at_gateway, draws
 from ...storage import duck
 from ...types import Column, quote_identifier
@@ -33,6 +34,8 @@ class Described:
 
     insertable: tuple[Insertable, ...]
     generated: Mapping[str, str]
+    like: str = ""
+    """Of a table with states of aggregates, whose types cannot be written: the full name of one with its columns."""
 
 
 def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
@@ -42,14 +45,19 @@ def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
 
 def described_columns(gateway: Gateway, table: Table, defined: str = "") -> Described:
     """All columns of a table. defined: the full name of what has its definition, if that is not its first shard."""
+    defined = defined or shard_table(table, 0)
     with gateway.asking(about_rows=False) as connection:
-        defaults, generated = defaults_and_generated(connection, defined or shard_table(table, 0))
+        described = duck.rows(connection, f"DESCRIBE {defined}")
+        generated = generated_columns(connection, defined, described)
+    defaults = {row[0]: row[4] for row in described}
     insertable = tuple(
         Insertable(column, _at_gateway(defaults[column.name]))
         for column in table.columns
         if column.name not in generated
     )
-    return Described(insertable, generated)
+    return Described(
+        insertable, generated, defined if has_states([Column(*row[:2]) for row in described]) else ""
+    )
 
 
 def drawing_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> list[Insertable]:
@@ -100,7 +108,8 @@ def stand_in(connection: duck.Connection, table: Table, described: Described, na
         + (f" GENERATED ALWAYS AS ({generated[column.name]})" if column.name in generated else "")
         for column in table.columns
     )
-    duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {name} ({columns})")
+    made = f"AS FROM {described.like} LIMIT 0" if described.like else f"({columns})"
+    duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {name} {made}")
     try:
         yield
     finally:

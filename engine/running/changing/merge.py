@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from ...catalog.model import Table
-from ...errors import IntegrityError, NotSupportedError, invariant
+from ...errors import IntegrityError, invariant
 from ...gateway.composed import Composed, execute
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -32,7 +32,7 @@ from .across import (
     target_of,
     value_column,
 )
-from .bare_names import qualifiers
+from .bare_names import SOURCE_ROW, qualifiers
 from .identity import ROW
 from .staged_change import STEP, numbered_rows, staging_table
 from .unsteady import calls_unsteady_function
@@ -83,7 +83,7 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
             for piece in value_column(target, one.step.number, value, step if _is_steady(target) else ())
         ),
         *old_values(target, changing),
-        *_joined(connections, target),
+        *_joined(connections, target, parameters),
     ]
     with staging_table(connections.gateway) as stage:
         stage_rows(connections, target, changing, rows, stage, parameters)
@@ -97,7 +97,7 @@ def _is_steady(target: Target) -> bool:
     return not any(calls_unsteady_function(condition.text) for condition in conditions)
 
 
-def _joined(connections: SessionConnections, target: Target) -> list[Piece]:
+def _joined(connections: SessionConnections, target: Target, parameters: Parameters) -> list[Piece]:
     """FROM with the join that finds partners. Rows without one are in it where a clause is for them."""
     parts = target.parts
     matches = {clause.match for clause in parts.clauses}
@@ -111,7 +111,9 @@ def _joined(connections: SessionConnections, target: Target) -> list[Piece]:
     pieces = [
         Piece(f" FROM ({rows}) AS {quote_identifier(target.alias)} {side} JOIN (", None),
         _given(parts.source),
-        Piece(f"\nCROSS JOIN (SELECT true AS {_SOURCE}))", None),
+        Piece(
+            f"\nCROSS JOIN (SELECT true AS {_SOURCE}{_source_row(connections, target, parameters)}))", None
+        ),
     ]
     if parts.using is not None:
         return [*pieces, Piece(" USING ", None), parts.using]
@@ -167,20 +169,31 @@ def _of_source(
     connections: SessionConnections, target: Target, parameters: Parameters
 ) -> tuple[tuple[str, ...], tuple[Piece, ...]]:
     """The names of the source's columns, and an expression for each."""
-    parts = target.parts
-    source = _given(parts.source)
-    name = relation_name(source.text)
-    if name is None:
-        raise NotSupportedError(
-            "the columns of this source cannot be taken all at once",
-            hint="Give the source a name, or write the columns and their values.",
-            position=None if source.offset is None else source.offset + 1,
-        )
-    pieces = (parts.prefix, Piece("SELECT * FROM ", None), source, Piece("\nLIMIT 0", None))
-    composed = Composed(tuple((piece.text, piece.offset) for piece in pieces))
-    columns = columns_of(execute(connections.gateway, composed, parameters))
-    names = tuple(column.name for column in columns)
+    names = _source_columns(connections, target, parameters)
+    name = relation_name(_given(target.parts.source).text) or SOURCE_ROW
     return names, tuple(Piece(f"{quote_identifier(name)}.{quote_identifier(one)}", None) for one in names)
+
+
+def _source_columns(
+    connections: SessionConnections, target: Target, parameters: Parameters
+) -> tuple[str, ...]:
+    source = _given(target.parts.source)
+    pieces = (target.parts.prefix, Piece("SELECT * FROM ", None), source, Piece("\nLIMIT 0", None))
+    composed = Composed(tuple((piece.text, piece.offset) for piece in pieces))
+    return tuple(column.name for column in columns_of(execute(connections.gateway, composed, parameters)))
+
+
+def _source_row(connections: SessionConnections, target: Target, parameters: Parameters) -> str:
+    """One more column beside a source that is a join, where its columns are taken without a name in front."""
+    row = quote_identifier(SOURCE_ROW)
+    takes_all = any(clause.star is not None for clause in target.parts.clauses)
+    is_join = relation_name(_given(target.parts.source).text) is None
+    if not is_join or not (takes_all or f"{row}." in target.qualifiers.values()):
+        return ""
+    names = _source_columns(connections, target, parameters)
+    folded = [name.lower() for name in names]
+    once = [quote_identifier(name) for name in names if takes_all or folded.count(name.lower()) == 1]
+    return f", system.main.struct_pack({', '.join(once)}) AS {row}"
 
 
 def _message(target: Target, step: Sequence[Piece]) -> list[Piece]:

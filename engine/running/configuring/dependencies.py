@@ -6,10 +6,11 @@ statements of this node's clients.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 from ...catalog.model import Definition
-from ...errors import ProgrammingError
+from ...errors import Error, ProgrammingError
 from ...gateway.fixed_names import Mentioning, mentioning
 from ...gateway.mentions import Mention
 from ...results.result import Result
@@ -18,6 +19,7 @@ from ...sql.lexer import significant
 from ...sql.several import one_by_one
 from ...sql.statement import Statement
 from ...sql.target import name_of_target, start_of_target
+from ...storage import interruption
 from ...types import quote_identifier
 from ..context import Context
 from . import kept
@@ -65,14 +67,26 @@ def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -
             detail="\n".join(f'{one.kind.lower()} "{one.name}" depends on it.' for one in dependents),
             hint="Drop them first, or use DROP … CASCADE.",
         )
-    return _dropped_with(context, dependents, run)
+    with _as_one(context):
+        for one in reversed(dependents):
+            context.run(f"DROP {one.kind} {quote_identifier(one.schema)}.{quote_identifier(one.name)}")
+        return run()
 
 
-def _dropped_with(context: Context, dependents: list[Definition], run: Callable[[], Result]) -> Result:
-    result = run()
-    for one in reversed(dependents):
-        context.run(f"DROP {one.kind} IF EXISTS {quote_identifier(one.schema)}.{quote_identifier(one.name)}")
-    return result
+@contextmanager
+def _as_one(context: Context) -> Iterator[None]:
+    """The statements of the block are one transaction, on whichever node they run, or parts of the session's."""
+    if context.connections.transactions.explicit is not None:
+        yield
+        return
+    context.run("BEGIN")
+    try:
+        yield
+    except BaseException:
+        with interruption.undisturbed(), suppress(Error):
+            context.run("ROLLBACK")
+        raise
+    context.run("COMMIT")
 
 
 def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:

@@ -49,6 +49,7 @@ WITHOUT_EFFECT = {
         _ARROW,
     ),
     **dict.fromkeys(("python_enable_replacements", "python_scan_all_frames"), _PYTHON),
+    "explain_output": "EXPLAIN shows one plan, that over the shards",
     "errors_as_json": "an error has its SQLSTATE, hint and position as fields",
 }
 """By name: why."""

@@ -173,9 +173,7 @@ def test_a_change_that_fails_under_analyze_changes_nothing(shop: Session) -> Non
     assert rows(shop, "SELECT count(*) FROM people") == [(1000,)]
 
 
-@pytest.mark.parametrize(
-    "sql", ["CREATE TABLE x (i INT)", "DROP TABLE orders", "SET threads = 1", "CHECKPOINT"]
-)
+@pytest.mark.parametrize("sql", ["BEGIN", "LOCK TABLE orders", "CREATE USER ada", "EXPLAIN SELECT 1"])
 @pytest.mark.parametrize("explain", ["EXPLAIN", "EXPLAIN ANALYZE", "EXPLAIN (FORMAT json)"])
 def test_what_has_no_plan_is_refused(shop: Session, explain: str, sql: str) -> None:
     error = error_of(shop, f"{explain} {sql}")

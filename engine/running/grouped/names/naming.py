@@ -33,7 +33,7 @@ _HAS_TARGET = _CHANGES_ROWS | {
     StatementKind.CREATE_INDEX,
     StatementKind.COMMENT,
 }
-_UPKEEP = frozenset({"VACUUM", "ANALYZE", "FULL", "VERBOSE", "CHECKPOINT", "FORCE"})
+_UPKEEP = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE", "CHECKPOINT", "FORCE"})
 
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 

@@ -1,0 +1,73 @@
+"""ON COMMIT of a temporary table: what becomes of it when a transaction ends.
+
+Promises: no later statement of the session finds what was to go. It goes when the next one begins, so that the rows
+of the last can still be read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...errors import NotSupportedError
+from ...results.result import Result
+from ...sql.dialect import Dialect
+from ...sql.lexer import significant
+from ...sql.names import folded, object_name
+from ...sql.statement import Statement
+from ...storage import duck
+from ...types import quote_identifier
+from ..changing.temporary import note_temporaries
+from ..context import Context
+
+_ACTIONS = {("PRESERVE", "ROWS"): "", ("DELETE", "ROWS"): "DELETE FROM", ("DROP",): "DROP TABLE"}
+"""By its words, the statement that does it."""
+
+
+def create(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
+    """Run a CREATE TEMPORARY TABLE. run: runs one without ON COMMIT. Raises errors.Error."""
+    sql = statement.text
+    start, end, action = _clause(sql)
+    is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
+    if action == "DELETE FROM" and not is_postgresql:
+        raise NotSupportedError(
+            "ON COMMIT DELETE ROWS is PostgreSQL's, not DuckDB's",
+            hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
+            position=start + 1,
+        )
+    name = folded(object_name(sql, "TABLE")[-1])
+    is_there = statement.if_exists and name in context.temporaries
+    result = run(statement.in_words(f"{sql[:start]}{' ' * (end - start)}{sql[end:]}") if end else statement)
+    if not is_there:
+        context.on_commit.pop(name, None)
+        if action:
+            context.on_commit[name] = action, context.connections.transactions.explicit
+    return result
+
+
+def catch_up(context: Context) -> None:
+    """Before a statement of the client: do what was due when the last transaction ended. Raises errors.Error."""
+    transaction = context.connections.transactions.explicit
+    for name, (action, used_in) in list(context.on_commit.items()):
+        if transaction is not None and used_in is transaction:
+            continue
+        note_temporaries(context)
+        if name in context.temporaries:
+            duck.execute(context.connections.gateway, f"{action} temp.main.{quote_identifier(name)}")
+            note_temporaries(context)
+        if name in context.temporaries:
+            context.on_commit[name] = action, transaction
+        else:
+            del context.on_commit[name]
+
+
+def _clause(sql: str) -> tuple[int, int, str]:
+    """The span of the clause, and its action; an empty one where there is none."""
+    lexemes = significant(sql)
+    words = tuple(lexeme.upper for lexeme in lexemes)
+    depth = 0
+    for index, lexeme in enumerate(lexemes):
+        depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
+        for said, action in _ACTIONS.items() if depth == 0 and lexeme.upper == "ON" else ():
+            if words[index + 1 : index + 2 + len(said)] == ("COMMIT", *said):
+                return lexeme.start, lexemes[index + 1 + len(said)].end, action
+    return 0, 0, ""

@@ -1,0 +1,78 @@
+"""ALTER TABLE … ADD COLUMN with a default that draws from a sequence, which a shard cannot.
+
+The column is added without it, filled by an UPDATE, which draws at the gateway, and then gets its default.
+Promises: the three are one transaction, or parts of the session's. The UPDATE fires no triggers.
+"""
+
+from __future__ import annotations
+
+from ...gateway.composed import at_position
+from ...results.result import Result
+from ...sql.lexer import Lexeme, significant
+from ...sql.names import name_at
+from ...sql.sequences import draws
+from ...sql.statement import Statement
+from ...sql.target import start_of_target
+from ..changing import changes
+from ..changing.steps import one_transaction
+from ..changing.temporary import is_about_temporary
+from ..context import Context
+
+_CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENCES", "CONSTRAINT", "COLLATE"})
+
+
+def add_drawn_column(context: Context, statement: Statement) -> Result | None:
+    """Run such an ALTER of a table of the catalog; None for every other. Raises errors.Error."""
+    sql = statement.text
+    lexemes = significant(sql)
+    start = start_of_target(lexemes)
+    name, at = name_at(lexemes, start) or (("",), len(lexemes))
+    words = [lexeme.upper for lexeme in lexemes]
+    table = context.gateway.find_table(name) if words[at : at + 1] == ["ADD"] else None
+    if table is None or "DEFAULT" not in words[at:] or is_about_temporary(context, sql):
+        return None
+    target = sql[lexemes[start].start : lexemes[at - 1].end]
+    at += 1 + (words[at + 1] == "COLUMN")
+    may_be_there = words[at : at + 3] == ["IF", "NOT", "EXISTS"]
+    column = lexemes[at + 3 * may_be_there]
+    first = words.index("DEFAULT", at)
+    end = _end_of_default(lexemes, first + 1)
+    default = sql[lexemes[first].end : lexemes[end - 1].end]
+    if not draws(default) or sql[column.end :].lstrip().startswith("."):
+        return None
+    blanked = [(first, end), *((at, at + 2) for at in _not_null(lexemes) if not first <= at < end)]
+    for one, behind in blanked:
+        begin, stop = lexemes[one].start, lexemes[behind - 1].end
+        sql = f"{sql[:begin]}{' ' * (stop - begin)}{sql[stop:]}"
+    with one_transaction(context):
+        table = context.gateway.find_table(name) or table
+        is_there = any(one.name.lower() == column.identifier.lower() for one in table.columns)
+        context.run(sql)
+        with at_position(lexemes[first].start + 1):
+            if not is_there:
+                changes.step(context, Statement(f"UPDATE {target} SET {column.text} = {default}"), None)
+                context.run(f"ALTER TABLE {target} ALTER {column.text} SET DEFAULT {default}")
+            if not is_there and len(blanked) > 1:
+                context.run(f"ALTER TABLE {target} ALTER {column.text} SET NOT NULL")
+    return Result((), "ALTER TABLE")
+
+
+def _end_of_default(lexemes: list[Lexeme], first: int) -> int:
+    """The index behind the expression that begins at `first`."""
+    depth = 0
+    for index in range(first, len(lexemes)):
+        word = lexemes[index].upper or lexemes[index].text
+        if depth == 0 and index > first and word in _CONSTRAINTS:
+            return index
+        depth += (word in ("(", "[", "CASE")) - (word in (")", "]", "END"))
+    return len(lexemes)
+
+
+def _not_null(lexemes: list[Lexeme]) -> list[int]:
+    """Where NOT NULL stands outside of parentheses."""
+    found, depth = [], 0
+    for index, lexeme in enumerate(lexemes[:-1]):
+        depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
+        if depth == 0 and (lexeme.upper, lexemes[index + 1].upper) == ("NOT", "NULL"):
+            found.append(index)
+    return found
