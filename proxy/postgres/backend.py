@@ -346,7 +346,7 @@ class Backend:
 
     def _start(self, prepared: Prepared, values: list[Any] | None) -> Result:
         self._begin_statement(prepared)
-        with self._state.defining() if prepared.kind in DEFINITIONS else nullcontext():
+        with self._state.defining(prepared.sql) if prepared.kind in DEFINITIONS else nullcontext():
             return self._run(prepared, values)
 
     def _run(self, prepared: Prepared, values: list[Any] | None) -> Result:

@@ -75,7 +75,7 @@ DEFINITIONS = frozenset(
         StatementKind.COMMENT,
     }
 )
-OUTSIDE = DEFINITIONS | {StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT}
+OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})
 """Kinds of statements that no transaction contains, and that give no rows."""
 _TEMPORARY = re.compile(r"\s*create\s+(local\b|global\b)?\s*temp(?:orary)?\s", re.IGNORECASE)
 _PRESERVING = re.compile(r"\son\s+commit\s+preserve\s+rows[\s;]*\Z", re.IGNORECASE)
@@ -281,7 +281,7 @@ def may_be_lookup(prepared: Prepared) -> bool:
 
 
 def is_silent(prepared: Prepared) -> bool:
-    return prepared.own is None and (prepared.kind in OUTSIDE or prepared.kind is StatementKind.TRANSACTION)
+    return prepared.own is None and prepared.kind in (*OUTSIDE, *DEFINITIONS, StatementKind.TRANSACTION)
 
 
 def leaves_nothing(prepared: Prepared) -> bool:

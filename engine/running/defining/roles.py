@@ -35,6 +35,8 @@ from ...sql.statement import Statement
 from ...storage import duck
 from ...types import Parameters
 from ..context import Context
+from ..uncommitted import all_committed
+from .definitions import changing_definitions
 
 _SELF = frozenset({"password"})
 """What every role may change of itself."""
@@ -56,14 +58,16 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
             hint="Write the password, or its verifier, into the statement: nobody else gets to see it.",
         )
     change = parse_access(statement.text)
-    if context.connections.transactions.explicit is not None:
+    in_transaction = context.connections.transactions.explicit is not None
+    is_of_objects = isinstance(change, GrantOnTables | ChangeOwner)
+    if in_transaction and not is_of_objects:
         raise NotSupportedError(
-            "roles and rights cannot be changed inside a transaction",
+            "roles and their rights on the system cannot be changed inside a transaction",
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first: each change of roles is a transaction of its own.",
         )
     control = context.gateway.access
-    if not isinstance(change, GrantOnTables | ChangeOwner):
+    if not is_of_objects:
         control = control.of_roles
     everything = control.may_everything(context.client)
     who = None if everything else context.client.user
@@ -81,7 +85,15 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     change = _with_verifier(change)
     if isinstance(change, SetForRole) and change.setting is not None and change.value is not None:
         change = replace(change, value=_checked(context, change.setting, change.value))
-    control.change(changed)
+    if not is_of_objects:
+        control.change(changed)
+    elif in_transaction:
+        changed(control.rules)  # Who may not, does not get the catalog's lock either.
+        with changing_definitions(context, statement):
+            control.change(changed)
+    else:
+        with all_committed(context):  # Else another's ROLLBACK would undo this, too.
+            control.change(changed)
     verb = significant(statement.text)[0].upper
     if isinstance(change, ChangeOwner):
         return Result((), f"ALTER {change.kind}")
