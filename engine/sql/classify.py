@@ -141,6 +141,7 @@ _SIMPLE = {
     "CHECKPOINT": StatementKind.CHECKPOINT,
     "VACUUM": StatementKind.CHECKPOINT,
     "ANALYZE": StatementKind.CHECKPOINT,
+    "ANALYSE": StatementKind.CHECKPOINT,
     "FORCE": StatementKind.CHECKPOINT,
     "LOCK": StatementKind.LOCK,
     "UNLOCK": StatementKind.LOCK,
@@ -312,7 +313,7 @@ def _classify_explain(lexemes: list[Lexeme]) -> Classified:
     if index < len(lexemes) and lexemes[index].upper == "ROUTE":
         start = lexemes[index + 1].start if len(lexemes) > index + 1 else lexemes[index].end
         return Classified(StatementKind.EXPLAIN_ROUTE, body_start=start)
-    if index < len(lexemes) and lexemes[index].upper == "ANALYZE":
+    if index < len(lexemes) and lexemes[index].upper in ("ANALYZE", "ANALYSE"):
         index += 1
     start = lexemes[index].start if index < len(lexemes) else lexemes[index - 1].end
     return Classified(StatementKind.EXPLAIN, body_start=start)
