@@ -46,7 +46,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
             transaction.is_counted = False  # Another one takes its place.
     from .firing import fire
 
-    return fire(context, statement, parameters, _step)
+    return fire(context, statement, parameters, step)
 
 
 def has_changes_within(context: Context, statement: Statement) -> bool:
@@ -68,10 +68,10 @@ def change_within(
     """Run a statement that `has_changes_within`. run: runs what is left of it without them."""
     from .firing import run_within
 
-    return run_within(context, statement, parameters, _step, run)
+    return run_within(context, statement, parameters, step, run)
 
 
-def _step(
+def step(
     context: Context,
     statement: Statement,
     parameters: Parameters,
