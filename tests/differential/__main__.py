@@ -2,6 +2,7 @@
 
 Each seed makes a schema, its data and some hundred statements. A mismatch is printed with its seed and the shrunk
 statement; `--seed S --seconds 0` runs one seed alone. The exit code is 1 if there was a mismatch.
+With `--scripts` each seed makes a script instead, of constraints, of definitions inside transactions or of triggers.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from .corpus import load_plain, load_sharded, statements, themes
 from .harness import ask_plain, connect_plain
 from .hunting import STATEMENTS_PER_SCHEMA, Tally, hunt
 from .layouts import LAYOUTS, SHARD_COUNTS
+from .stepping import comparing
 
 
 @click.command()
@@ -41,22 +43,31 @@ from .layouts import LAYOUTS, SHARD_COUNTS
     is_flag=True,
     help="Run all statements of a seed in a transaction that has changed rows.",
 )
-def main(seconds: float, seed: int, count: int, workers: int, corpus: bool, in_transaction: bool) -> None:
+@click.option(
+    "--scripts",
+    type=click.Choice(["all", *comparing.THEMES]),
+    help="Hunt with scripts of this theme, and compare all rows and definitions after each step.",
+)
+def main(
+    seconds: float, seed: int, count: int, workers: int, corpus: bool, in_transaction: bool, scripts: str | None
+) -> None:
     """Compare duckraft with one plain DuckDB."""
     if corpus:
         compared, wrong = run_corpus()
         click.echo(f"{compared} answers compared, {wrong} mismatches")
         raise SystemExit(1 if wrong else 0)
-    tally = run_seeds(seconds, seed, count, workers, in_transaction=in_transaction)
+    run = partial(hunt, statements=count, in_transaction=in_transaction)
+    if scripts is not None:
+        run = partial(comparing.hunt, themes=tuple(comparing.THEMES) if scripts == "all" else (scripts,))
+    tally = run_seeds(seconds, seed, workers, run)
     click.echo(str(tally))
     raise SystemExit(1 if tally.wrong or tally.undefined else 0)
 
 
-def run_seeds(seconds: float, seed: int, count: int, workers: int, *, in_transaction: bool = False) -> Tally:
+def run_seeds(seconds: float, seed: int, workers: int, run: Callable[[int], tuple[Tally, list[str]]]) -> Tally:
     """Hunt seed after seed until the time is over; what is found is printed at once."""
     begun = time.monotonic()
     total, seeds = Tally(), 0
-    run = partial(hunt, statements=count, in_transaction=in_transaction)
     try:
         for tally, texts in _rounds(seed, workers, begun + seconds, run):
             total, seeds = total + tally, seeds + 1

@@ -97,7 +97,7 @@ class Tally:
 
     def __str__(self) -> str:
         return (
-            f"{self.statements} statements ({self.failed} fail on plain DuckDB, {self.too_large} have too many rows),"
+            f"{self.statements} statements ({self.failed} fail on the reference, {self.too_large} have too many rows),"
             f" {self.answers} answers compared, {self.wrong} mismatches, {self.undefined} not fixed"
         )
 

@@ -132,5 +132,5 @@ def test_a_tally_counts_each_statement_once() -> None:
         .with_one(Tried(one))
     )
     assert str(tally) == (
-        "3 statements (1 fail on plain DuckDB, 1 have too many rows), 3 answers compared, 0 mismatches, 0 not fixed"
+        "3 statements (1 fail on the reference, 1 have too many rows), 3 answers compared, 0 mismatches, 0 not fixed"
     )

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from ...errors import NotSupportedError
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.isolation import Isolation
@@ -124,9 +123,3 @@ def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> No
     context.connections.transactions.lock_read(
         (table, shard) for table in reached(sql, catalog, catalog.ready_tables()) for shard in table.homes
     )
-
-
-def check_none_within(context: Context, sql: str) -> None:
-    """Raise NotSupportedError for a common table expression that changes a table of the catalog."""
-    if has_changes_within(context, Statement(sql)):
-        raise NotSupportedError("a WITH that changes a sharded table is not supported here")

@@ -78,15 +78,17 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
                 sqlstate="42704",
                 hint="duckdb_triggers() lists those that there are.",
             )
-    elif not same or statement.or_replace:
-        made = _judged(gateway, Definition(TRIGGER, table.schema, kept_name(name, table.name), _bare(sql)))
-        gateway.catalogs.publish(gateway.catalog.with_definition(made))
-    elif not statement.if_exists:
-        raise ProgrammingError(
-            f'Trigger with name "{name}" already exists!',
-            sqlstate="42710",
-            hint="CREATE OR REPLACE TRIGGER puts another one in its place.",
-        )
+    else:
+        text = Definition(TRIGGER, table.schema, kept_name(name, table.name), _bare(sql))
+        made = _judged(gateway, text)
+        if not same or statement.or_replace:
+            gateway.catalogs.publish(gateway.catalog.with_definition(made))
+        elif not statement.if_exists:
+            raise ProgrammingError(
+                f'Trigger with name "{name}" already exists!',
+                sqlstate="42710",
+                hint="CREATE OR REPLACE TRIGGER puts another one in its place.",
+            )
     gateway.views.show_triggers()
     return done
 
@@ -99,7 +101,8 @@ def _judged(gateway: Gateway, definition: Definition) -> Definition:
         duck.execute(connection, f"USE {NAME}")
         for other in triggers_of(gateway.catalog):
             with suppress(Error):  # A column may have been added that its body does not fill.
-                duck.execute(connection, other.definition.sql)
+                if other.definition.key != definition.key:
+                    duck.execute(connection, other.definition.sql)
         duck.execute(connection, definition.sql)
         table = None if parts is None else gateway.find_table(parts.table)
         if parts is None or table is None:
