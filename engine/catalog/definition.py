@@ -25,6 +25,7 @@ from ..sharding import (
     from_json,
 )
 from ..sql.clauses import ShardClause
+from ..storage.rows import Rows
 from ..types import Column
 from .colocation import are_alike
 from .model import REFERENCE_SHARD, Catalog, Table
@@ -55,6 +56,10 @@ class Shape:
     foreign_keys: tuple[ForeignKey, ...] = ()
     generated: tuple[str, ...] = ()
     collations: tuple[tuple[str, str], ...] = ()
+    has_states: bool = False
+    """Whether columns hold states of aggregates; they have the types of the values in these."""
+    pattern: Rows | None = None
+    """For a new table with such columns, what it is made like."""
 
 
 def strategy_for(

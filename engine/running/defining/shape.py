@@ -17,6 +17,7 @@ from ...gateway.names import full_type_names
 from ...sharding import Strategy
 from ...shards.names import schema_on, table_on
 from ...shards.shapes import read_shape, shape_on
+from ...shards.states import pattern_of
 from ...sql.clauses import CreateTable
 from ...sql.collations import collations_in
 from ...sql.constraints import items_of
@@ -61,6 +62,8 @@ def shape_of(
         )
     try:
         shape = read_shape(connection, "temp", "main", _SCRATCH)
+        if shape.has_states:
+            shape = replace(shape, pattern=pattern_of(connection, f"temp.{_SCRATCH}"))
         if create.query is not None and any(column.type == "VARCHAR" for column in shape.columns):
             return replace(shape, collations=_collations(connection))
         return shape

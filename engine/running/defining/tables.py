@@ -29,12 +29,14 @@ from ...results.result import Result
 from ...sharding import Strategy
 from ...shards.definitions import is_on
 from ...shards.names import schema_on, shard_table, table_on
+from ...shards.states import create_like
 from ...sql.clauses import CreateTable, ShardClause, parse_create_table
 from ...sql.constraints import ForeignKeyClause, constraint_names
 from ...sql.declared_types import as_duckdb
 from ...sql.fingerprint import number_parameters
 from ...sql.sequences import on_shards
 from ...storage import duck
+from ...storage.rows import Rows
 from ...types import Parameters, quote_identifier
 from ..changing.job import Load
 from ..changing.load import load
@@ -52,7 +54,7 @@ class _Creation:
     """A CREATE TABLE on its way: what was asked for, and by whom.
 
     keeps_columns: with a query too, the columns are made as they are written, constraints and all. collations: of
-    columns that come from the query, by name.
+    columns that come from the query, by name. pattern: as in `Shape`.
     """
 
     gateway: Gateway
@@ -61,6 +63,7 @@ class _Creation:
     parameters: Parameters
     keeps_columns: bool = False
     collations: tuple[tuple[str, str], ...] = ()
+    pattern: Rows | None = None
 
 
 def create_table(
@@ -101,7 +104,9 @@ def create_table(
                 hint=f"DROP TABLE {quote_identifier(name)} first, then CREATE it.",
             )
         gateway.shard_files.ensure(table.placements)
-        creation = _Creation(gateway, connections, create, parameters, collations=shape.collations)
+        creation = _Creation(
+            gateway, connections, create, parameters, collations=shape.collations, pattern=shape.pattern
+        )
         if (over_groups := gateway.catalog.grouped.get(table.key)) is not None:
             return _replace_over_groups(creation, over_groups, table)
         if existing is None:
@@ -309,7 +314,10 @@ def _make(creation: _Creation, table: Table) -> int | None:
         for number in range(table.strategy.shard_count):
             home = table.placements[number]
             writers[home].execute(f"CREATE SCHEMA IF NOT EXISTS {schema_on(home, table.schema)}")
-            writers[home].execute(f"CREATE TABLE {shard_table(table, number)} {columns}")
+            if creation.pattern is None:
+                writers[home].execute(f"CREATE TABLE {shard_table(table, number)} {columns}")
+            else:
+                create_like(writers[home], shard_table(table, number), creation.pattern)
     if create.query is None:
         return None
     if not create.with_data:
