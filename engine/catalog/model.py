@@ -136,6 +136,11 @@ class Table:
         return self.strategy.kind == "reference"
 
     @property
+    def kept_keys(self) -> tuple[UniqueKey | ForeignKey, ...]:
+        """All keys that duckraft keeps for it."""
+        return (*self.unique_keys, *self.foreign_keys)
+
+    @property
     def homes(self) -> tuple[int, ...]:
         """The numbers of the database's shards that have rows of it, ascending, each once."""
         return tuple(sorted(set(self.placements)))

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 
+from ..catalog.model import KeyKind
 from ..shards.elsewhere import empty_table
 from ..shards.names import shard_table
 from ..sql.lexer import Kind, Lexeme, significant
@@ -70,6 +71,8 @@ def _described(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int
     if gateway.catalog.sequences:
         default = at_gateway_sql('"default"')
         text = f'SELECT * REPLACE ({default} AS "default") FROM ({text})'
+    if marks := _marks(gateway, found[0]):
+        text = f"SELECT * REPLACE ({marks} AS key) FROM ({text})"
     return lexemes[index].start, lexemes[found[1] - 1].end, text
 
 
@@ -117,7 +120,31 @@ def _about(gateway: Gateway, name: tuple[str, ...], word: str) -> str | None:
     if defined is None:
         return None
     quoted = quote_string(defined)
-    if not gateway.catalog.sequences or word == "PRAGMA_SHOW":
+    marks, primary = _marks(gateway, name), _kept_columns(gateway, name, KeyKind.PRIMARY)
+    if word == "PRAGMA_SHOW" and marks:
+        return f"(SELECT * REPLACE ({marks} AS key) FROM system.main.pragma_show({quoted}))"
+    if word == "PRAGMA_SHOW" or not (gateway.catalog.sequences or primary):
         return f"{_OF_A_TABLE[word]}({quoted})"
-    default = at_gateway_sql("dflt_value")
-    return f"(SELECT * REPLACE ({default} AS dflt_value) FROM system.main.pragma_table_info({quoted}))"
+    replaced = f"{at_gateway_sql('dflt_value')} AS dflt_value, pk OR name IN {_listed(primary)} AS pk"
+    return f"(SELECT * REPLACE ({replaced}) FROM system.main.pragma_table_info({quoted}))"
+
+
+def _marks(gateway: Gateway, name: tuple[str, ...]) -> str:
+    """SQL for DESCRIBE's column `key` with the keys that duckraft keeps; empty if the table has none."""
+    primary, unique = (_kept_columns(gateway, name, kind) for kind in (KeyKind.PRIMARY, KeyKind.UNIQUE))
+    if not primary and not unique:
+        return ""
+    return (
+        f"CASE WHEN column_name IN {_listed(primary)} THEN 'PRI'"
+        f" WHEN key IS NULL AND column_name IN {_listed(unique)} THEN 'UNI' ELSE key END"
+    )
+
+
+def _kept_columns(gateway: Gateway, name: tuple[str, ...], kind: KeyKind) -> list[str]:
+    table = gateway.find_table(name)
+    keys = () if table is None else table.unique_keys
+    return [column for key in keys if key.kind is kind for column in key.columns]
+
+
+def _listed(names: list[str]) -> str:
+    return f"[{', '.join(map(quote_string, names))}]"

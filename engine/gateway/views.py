@@ -22,7 +22,7 @@ from ..types import quote_identifier, quote_string
 from . import shown_triggers
 from .fixed_names import KnownNames, Mentioning, fixed, mentioning
 from .home import HOME
-from .shown_keys import foreign_keys_json
+from .shown_keys import keys_json
 
 log = logging.getLogger("duckraft.recovery")
 
@@ -76,9 +76,9 @@ class GatewayViews:
         for table in tables:
             for sql in view_sql(table):
                 duck.execute(self._instance, sql)
-            if table.foreign_keys:
+            if table.kept_keys:
                 # Where the lists of constraints find them (`user_catalog.py`).
-                told = quote_string(foreign_keys_json(table))
+                told = quote_string(keys_json(self._instance, table))
                 duck.execute(self._instance, f"COMMENT ON VIEW {view_name(table)} IS {told}")
 
     def show_over_groups(self, tables: Iterable[GroupedTable]) -> None:

@@ -6,7 +6,7 @@ Leaves to others: all other constraints, which DuckDB reads; what the names mean
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from ..errors import NotSupportedError, ProgrammingError
@@ -15,6 +15,8 @@ from .names import name_at
 
 _OF_TABLE = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY", "CHECK"})
 """Words with which a constraint of the table begins, where a column would begin with its name."""
+
+_OF_ORDER = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
 
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
 """What `ON DELETE` and `ON UPDATE` may say."""
@@ -43,11 +45,30 @@ class ForeignKeyClause:
 
 @dataclass(frozen=True, slots=True)
 class UniqueClause:
-    """A unique key as it is written. start, end: its span in the text."""
+    """A unique or primary key as it is written. start, end: its span in the text. timing: that of DEFERRABLE and
+    its like, at its end; empty without."""
 
     name: str | None
     columns: tuple[str, ...]
     start: int
+    end: int
+    is_primary: bool = False
+    deferrable: bool = False
+    deferred: bool = False
+    timing: tuple[int, int] = (0, 0)
+
+
+@dataclass(frozen=True, slots=True)
+class IndexClause:
+    """What follows the table's name in a CREATE INDEX.
+
+    columns: an empty name for each part that is an expression. parts: all as SQL, without ASC and its like. condition:
+    what stands behind WHERE, which begins at `end` of the text; empty without one.
+    """
+
+    columns: tuple[str, ...]
+    parts: tuple[str, ...]
+    condition: str
     end: int
 
 
@@ -153,16 +174,119 @@ def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
 
 
 def unique_in(item: list[Lexeme]) -> UniqueClause | None:
-    """The first unique key of a part of a definition."""
+    """The first UNIQUE of a part of a definition."""
+    return next((clause for clause in unique_keys_in(item) if not clause.is_primary), None)
+
+
+def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
+    """The unique and primary keys of a part of a definition. Raises ProgrammingError."""
     for index in _outermost(item):
-        if item[index].upper != "UNIQUE":
+        is_primary = [lexeme.upper for lexeme in item[index : index + 2]] == ["PRIMARY", "KEY"]
+        if item[index].upper != "UNIQUE" and not is_primary:
             continue
         name, start = _name_before(item, index)
-        if not is_of_table(item):
-            return UniqueClause(name, (item[0].identifier,), item[start].start, item[index].end)
-        columns, behind = _columns(item, index + 1)
-        return UniqueClause(name, columns, item[start].start, item[behind - 1].end)
-    return None
+        columns: tuple[str, ...] = (item[0].identifier,)
+        behind = index + 1 + is_primary
+        if is_of_table(item):
+            columns, behind = _columns(item, behind)
+        deferrable, deferred, at = _timing(item, behind)
+        end = item[at - 1].end
+        timing = (item[behind - 1].end, end)
+        yield UniqueClause(name, columns, item[start].start, end, is_primary, deferrable, deferred, timing)
+
+
+def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tuple[str, list[UniqueClause]]:
+    """The columns and constraints of a table without some of their unique keys, and these. Raises errors.Error.
+
+    text: from the opening parenthesis on. The columns of a primary key that goes stay NOT NULL.
+    """
+    items = items_of(significant(text)[:-1])
+    by_item = [[clause for clause in unique_keys_in(item) if is_cut(clause)] for item in items]
+    found = [clause for clauses in by_item for clause in clauses]
+    required = {name.lower() for clause in found if clause.is_primary for name in clause.columns}
+    written: list[str] = []
+    for item, clauses in zip(items, by_item, strict=True):
+        if item and not (clauses and is_of_table(item)):
+            own = blanked(text, [(clause.start, clause.end) for clause in clauses])[
+                item[0].start : item[-1].end
+            ]
+            written.append(
+                own + " NOT NULL" * (not is_of_table(item) and item[0].identifier.lower() in required)
+            )
+    return f"({', '.join(written)})" if found else text, found
+
+
+def without_timing(text: str) -> str:
+    """The columns and constraints of a table with blanks for DEFERRABLE and its like behind unique keys."""
+    return blanked(text, [one.timing for item in items_of(significant(text)) for one in unique_keys_in(item)])
+
+
+def blanked(text: str, spans: Iterable[tuple[int, int]]) -> str:
+    """A text with blanks in these places, so that all else stays in its place."""
+    for start, end in spans:
+        text = text[:start] + " " * (end - start) + text[end:]
+    return text
+
+
+def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
+    """That of a CREATE INDEX, or the target of an ON CONFLICT; None if it has no parenthesis.
+
+    lexemes: from behind the table's name, or CONFLICT, to its end.
+    """
+    opening = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "("), None)
+    closing = None if opening is None else matching_parenthesis(lexemes, opening)
+    if closing is None:
+        return None
+    columns: list[str] = []
+    parts: list[str] = []
+    for item in items_of(lexemes[opening:closing]):
+        while len(item) > 1 and item[-1].upper in _OF_ORDER:
+            item.pop()
+        if not item:
+            return None
+        bare = [lexeme for lexeme in item if lexeme.text not in ("(", ")")]
+        is_column = (
+            len(bare) == 1
+            and bare[0].kind in (Kind.WORD, Kind.QUOTED)
+            and item[0].text in ("(", bare[0].text)
+        )
+        columns.append(bare[0].identifier if is_column else "")
+        parts.append(bare[0].text if is_column else f"({sql[item[0].start : item[-1].end]})")
+    rest = [lexeme for lexeme in lexemes[closing:] if lexeme.text != ";"]
+    where = next((at for at, lexeme in enumerate(rest[:-1]) if lexeme.upper == "WHERE"), None)
+    if where is None:
+        return IndexClause(tuple(columns), tuple(parts), "", len(sql))
+    return IndexClause(
+        tuple(columns), tuple(parts), f"({sql[rest[where + 1].start : rest[-1].end]})", rest[where].start
+    )
+
+
+def with_columns(expression: str, written: Mapping[str, str]) -> str:
+    """An expression in which some columns are written otherwise. written: SQL, by their names in lower case."""
+    lexemes = significant(expression)
+    for at in reversed(range(len(lexemes))):
+        one, before = lexemes[at], lexemes[at - 1].text.upper() if at else ""
+        # A field of a struct, a type or a function may have a column's name.
+        is_other = before in (".", "::", "AS") or [next_.text for next_ in lexemes[at + 1 : at + 2]] == ["("]
+        if one.kind in (Kind.WORD, Kind.QUOTED) and not is_other and one.identifier.lower() in written:
+            expression = expression[: one.start] + written[one.identifier.lower()] + expression[one.end :]
+    return expression
+
+
+def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
+    """Read DEFERRABLE and its like: whether a key is deferrable, whether deferred, and the index behind them."""
+    deferrable = deferred = False
+    while True:
+        words = [lexeme.upper for lexeme in item[at : at + 2]]
+        if words == ["NOT", "DEFERRABLE"]:
+            at += 2
+        elif words[:1] == ["DEFERRABLE"]:
+            deferrable, at = True, at + 1
+        elif words in (["INITIALLY", "DEFERRED"], ["INITIALLY", "IMMEDIATE"]):
+            deferred = words[1] == "DEFERRED"
+            deferrable, at = deferrable or deferred, at + 2
+        else:
+            return deferrable, deferred, at
 
 
 def _outermost(item: list[Lexeme]) -> Iterator[int]:
@@ -223,13 +347,8 @@ def _clause(
                 hint="Leave MATCH out; a CHECK can say that all of its columns are NULL or none.",
                 position=item[at].start + 1,
             )
-        elif words[:2] == ["NOT", "DEFERRABLE"]:
-            at += 2
-        elif words[:1] == ["DEFERRABLE"]:
-            deferrable, at = True, at + 1
-        elif words[:2] in (["INITIALLY", "DEFERRED"], ["INITIALLY", "IMMEDIATE"]):
-            deferred = words[1] == "DEFERRED"
-            deferrable, at = deferrable or deferred, at + 2
+        elif (timing := _timing(item, at))[2] > at:
+            deferrable, deferred, at = timing
         else:
             break
     return ForeignKeyClause(

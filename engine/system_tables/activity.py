@@ -106,6 +106,12 @@ def _parts(resource: Resource) -> tuple[str, str | None, str | None, int | None,
             return "key", schema, table, shard, key_text(key)
         case ("keys", str(schema), str(table)):
             return "keys", schema, table, None, None
+        case (("keys", str(schema), str(table)), (columns, *value)):
+            return "keys", schema, table, None, f"({columns})=({key_text(tuple(value))})"
+        case ("unique", str(schema), str(table), name):
+            return "unique", schema, table, None, str(name)
+        case (("unique", str(schema), str(table), name), value):
+            return "unique", schema, table, None, f"{name}=({key_text(value)})"
         case ("advisory", *key):
             return "advisory", None, None, None, ", ".join(map(str, key))
         case (kind, *rest):

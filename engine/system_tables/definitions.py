@@ -41,7 +41,7 @@ def _definitions(gateway: Gateway) -> list[Row]:
 def _statement(gateway: Gateway, definition: Definition) -> str:
     """Its text, with a semicolon; that of a table says how it is sharded, and which types were declared."""
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
-    if table is not None and table.is_reference:
+    if table is not None:
         definition = bare_table(definition)
     text = definition.sql.rstrip().rstrip(";")
     grouped = (
@@ -72,7 +72,8 @@ TABLES = (
             Shown(
                 "kind",
                 "VARCHAR",
-                "`schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `foreign key` or"
+                "`schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `unique key`,"
+                " `foreign key` or"
                 " `trigger`",
             ),
             Shown("schema_name", "VARCHAR", "where it is"),

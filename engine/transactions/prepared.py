@@ -32,6 +32,7 @@ from ..storage import duck, shard
 from ..storage.operations import Operation
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
+from .key_locks import referred
 from .locks import Mode, Resource
 from .transaction import State, Transaction
 from .writer import LARGE_BYTES, ShardWriter
@@ -81,8 +82,8 @@ class Head:
 
     @property
     def changes(self) -> list[tuple[Hashable, Hashable | None]]:
-        """What it holds exclusively, as `Transaction.locked`."""
-        return [
+        """What it holds exclusively, and what its rows refer to, as `Transaction.locked`."""
+        return [found for resource, mode in self.locks if (found := referred(resource, mode))] + [
             (resource[0], resource[1]) if isinstance(resource[0], tuple) else (resource, None)
             for resource, mode in self.locks
             if mode is Mode.EXCLUSIVE and resource[0] != "advisory"

@@ -116,6 +116,11 @@ class Locks:
             if self._killed:
                 self._killed.pop(owner, None)
 
+    def holds(self, owner: str, resource: Resource, mode: Mode) -> bool:
+        """Whether an owner has acquired a resource in this mode."""
+        with self._mutex:
+            return self._table.holds(owner, resource, mode)
+
     def held(self, owner: str) -> dict[Resource, Mode]:
         """What an owner holds."""
         with self._mutex:
@@ -223,6 +228,12 @@ def resource_text(resource: Resource) -> str:
             return f"key ({key_text(key)}) of {schema}.{table}"
         case ("keys", schema, table):
             return f"what foreign keys refer to in {schema}.{table}"
+        case (("keys", schema, table), (columns, *value)):
+            return f"({columns})=({key_text(tuple(value))}) of {schema}.{table}, to which foreign keys refer"
+        case ("unique", schema, table, name):
+            return f"the values of the unique key {name} of {schema}.{table}"
+        case (("unique", schema, table, name), value):
+            return f"value ({key_text(value)}) of the unique key {name} of {schema}.{table}"
         case ("advisory", *name):
             return f"resource {', '.join(map(repr, name))}"
         case ("catalog",):

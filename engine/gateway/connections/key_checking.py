@@ -1,18 +1,67 @@
-"""When the foreign keys that a transaction may have broken are checked: behind its statement, or at COMMIT.
+"""When the keys that a transaction may have broken are checked: behind its statement, or at COMMIT.
 
-Leaves to others: which these are, and the check itself (`key_checks.py`).
+Leaves to others: which these are (`running/changing/keys/`), and the check itself (`gateway/keys/checks.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from collections import deque
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Protocol, Self
 
-from ...catalog.model import ForeignKey
+from ...errors import InternalError
+from ...transactions.key_locks import Locking
 
 if TYPE_CHECKING:
-    from .key_checks import KeyCheck
     from .transactions import SessionTransactions
+
+
+class Check(Protocol):
+    """That of one key."""
+
+    @property
+    def about(self) -> Hashable:
+        """What checks have in common that can be one."""
+
+    @property
+    def name(self) -> str:
+        """That of the constraint."""
+
+    def is_deferred(self, *, told: bool | None) -> bool:
+        """Whether it waits for COMMIT. told: what SET CONSTRAINTS has said."""
+
+    def together(self, other: Self) -> Self:
+        """A check for both."""
+
+    def run(self) -> None:
+        """Raise IntegrityError if the key does not hold."""
+
+
+@dataclass(frozen=True, slots=True)
+class CheckingState:
+    """waiting: the checks that wait for COMMIT, by what they are about.
+
+    modes: by folded name of a constraint, whether SET CONSTRAINTS has deferred it; under the empty name all others.
+    """
+
+    waiting: Mapping[Hashable, Check] = field(default_factory=dict)
+    modes: Mapping[str, bool] = field(default_factory=dict)
+
+    def defers(self, check: Check) -> bool:
+        """Whether a check waits."""
+        return check.is_deferred(told=self.modes.get(check.name.lower(), self.modes.get("")))
+
+
+_AT_FIRST = CheckingState()
+
+
+@dataclass(slots=True)
+class Work:
+    """What is left to do for a statement: what its foreign keys do, which may add more; then the checks."""
+
+    actions: deque[Callable[[], None]] = field(default_factory=deque)
+    checks: list[Check] = field(default_factory=list)
 
 
 class KeyChecking:
@@ -20,71 +69,62 @@ class KeyChecking:
 
     def __init__(self, transactions: SessionTransactions) -> None:
         self._transactions = transactions
-        self._waiting: dict[tuple[tuple[str, str], str], KeyCheck] = {}
-        """By table and name of the key, those that wait for COMMIT."""
-        self._modes: dict[str, bool] = {}
-        """By folded name of a constraint, whether SET CONSTRAINTS has deferred it; under the empty name all others."""
+        self._state = _AT_FIRST
+        self.work: Work | None = None
+        """That of the statement that runs, if it can break a key."""
+        self.on_staged: Callable[[Sequence[Any], str], None] | None = None
+        """If set, the change that runs is staged with all old values, and this is told its steps and their table."""
 
-    def check(self, checks: Iterable[KeyCheck]) -> None:
-        """A statement has run: do what the keys say for rows that have lost theirs, then check what cannot wait.
+    def locking(self) -> Locking:
+        """What locks are taken for."""
+        transactions = self._transactions
+        if transactions.current is None:
+            raise InternalError("keys are checked in no transaction")
+        return Locking(transactions.shared, transactions.current, transactions.lock_timeout_s)
 
-        Raises errors.Error.
-        """
-        checks = list(checks)
-        acting = [check for check in checks if check.action]
-        while any(self._act(check) for check in acting):
-            pass  # What one has taken away, others may refer to.
+    def check(self, checks: Iterable[Check]) -> None:
+        """A statement has run: check what cannot wait. Raises errors.Error."""
         for check in checks:
-            if check.action:
+            if not self._state.defers(check):
+                check.run()
                 continue
-            if self._transactions.explicit is None or not self._is_deferred(check.key):
-                self._run(check)
-                continue
-            about = (check.child.key, check.key.name)
-            known = self._waiting.get(about)
-            self._waiting[about] = check if known is None else known.together(check)
+            known = self._state.waiting.get(check.about)
+            waiting = {**self._state.waiting, check.about: check if known is None else known.together(check)}
+            self._state = CheckingState(waiting, self._state.modes)
+
+    def defers(self, check: Check) -> bool:
+        """Whether a check would wait."""
+        return self._state.defers(check)
 
     def set_modes(self, names: Iterable[str], *, deferred: bool) -> None:
         """SET CONSTRAINTS: check what need not wait any longer. Raises errors.Error.
 
         names: folded; none for all.
         """
-        modes = {**self._modes, **dict.fromkeys(names, deferred)} if names else {"": deferred}
-        before, self._modes = self._modes, modes
-        try:
-            self._check_waiting(
-                [about for about, one in self._waiting.items() if not self._is_deferred(one.key)]
-            )
-        except BaseException:
-            self._modes = before
-            raise
+        modes = {**self._state.modes, **dict.fromkeys(names, deferred)} if names else {"": deferred}
+        told = CheckingState(self._state.waiting, modes)
+        for check in told.waiting.values():
+            if not told.defers(check):
+                check.run()
+        self._state = CheckingState(
+            {about: one for about, one in told.waiting.items() if told.defers(one)}, modes
+        )
 
     def finish(self) -> None:
         """The transaction is about to commit: check what has waited. Raises errors.Error."""
-        self._check_waiting(list(self._waiting))
+        if self._state.waiting:
+            for check in self._state.waiting.values():
+                check.run()
+            self._state = CheckingState(modes=self._state.modes)
+
+    def state(self) -> CheckingState:
+        """What `restore` takes, for a savepoint."""
+        return self._state
+
+    def restore(self, state: CheckingState) -> None:
+        """The transaction has gone back to a savepoint."""
+        self._state = state
 
     def clear(self) -> None:
         """The transaction is over."""
-        self._waiting.clear()
-        self._modes.clear()
-
-    def _check_waiting(self, waiting: Iterable[tuple[tuple[str, str], str]]) -> None:
-        if not waiting:
-            return
-        self._transactions.snapshots.start_statement()  # Others may have added what was missing.
-        for about in waiting:
-            self._run(self._waiting[about])
-            del self._waiting[about]
-
-    def _is_deferred(self, key: ForeignKey) -> bool:
-        return key.deferrable and self._modes.get(key.name.lower(), self._modes.get("", key.deferred))
-
-    def _act(self, check: KeyCheck) -> bool:
-        home = check.child.placements[0]
-        with self._transactions.atomic([home]) as writers:
-            return check.act(writers[home])
-
-    def _run(self, check: KeyCheck) -> None:
-        home = check.child.placements[0]
-        with self._transactions.atomic([home]) as writers:
-            check.run(writers[home].connection)
+        self._state = _AT_FIRST

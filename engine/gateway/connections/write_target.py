@@ -9,13 +9,15 @@ from dataclasses import dataclass
 from typing import Any
 
 from ...catalog.model import Table
-from .key_checks import KeyCheck
+from ..keys.kept import RowChange, TableKeys
 
 Key = tuple[Any, ...]
 """The canonical forms of a shard key's values, in the order of its columns; None is NULL."""
 
 PinnedKey = tuple[int, Key]
 """The number of the database's shard, and a key of rows that are there."""
+
+_NO_KEYS, _NO_CHANGE = TableKeys(), RowChange()
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,11 +26,14 @@ class WriteTarget:
 
     shards: numbers of the database's shards, ascending. keys: the shard keys of all rows that it reads or writes there,
     with their shards; None if they are many or not certain, so that it may be any row of the shards. turn: the shard
-    that takes the rows, if they are `DealtRows`. checks: the foreign keys that duckraft keeps and the change can break.
+    that takes the rows, if they are `DealtRows`. breaks: the keys that duckraft keeps and the change can break;
+    if there are any, change: what it does.
     """
 
     table: Table
     shards: tuple[int, ...]
     keys: tuple[PinnedKey, ...] | None = None
     turn: int | None = None
-    checks: tuple[KeyCheck, ...] = ()
+    breaks: TableKeys = _NO_KEYS
+    change: RowChange = _NO_CHANGE
+    checks: tuple[Any, ...] = ()

@@ -72,7 +72,8 @@ class Target:
     """The table that a change is about, as its statement sees it.
 
     shards: those whose rows it can change. identity: of its rows. text: the statement's, with its parameters numbered.
-    qualifiers: what must stand in front of bare names, by their offsets in the text.
+    qualifiers: what must stand in front of bare names, by their offsets in the text. keeps_old: whether its rows are
+    staged with all their old values.
     """
 
     table: Table
@@ -84,6 +85,7 @@ class Target:
     text: str
     parts: ChangeParts
     qualifiers: Mapping[int, str] = field(default_factory=dict)
+    keeps_old: bool = False
 
     @property
     def columns(self) -> tuple[Insertable, ...]:
@@ -129,7 +131,10 @@ def target_of(
     identity = replace(identity, by_number="rowid" in text.lower())
     alias = parts.alias or table.name
     settings = settings_for(gateway, connections, table)
-    target = Target(table, alias, tuple(shards) or (0,), described, identity, settings, text, parts)
+    keeps_old = connections.transactions.keys.on_staged is not None
+    target = Target(
+        table, alias, tuple(shards) or (0,), described, identity, settings, text, parts, {}, keeps_old
+    )
     _check_no_row_numbers(target)
     _judge(connections, target, parameters)
     return target
@@ -210,6 +215,8 @@ def carry(
     ways = ways_of(connections.gateway, stage)
     if any(place is None for _, _, place in ways):
         raise _not_placed(connections.gateway, target, computed, stage)
+    if (on_staged := connections.transactions.keys.on_staged) is not None:
+        on_staged([one.step for one in computed], stage)
     returning = target.parts.returning
     change = StagedChange(
         target.parts.verb,
@@ -297,7 +304,7 @@ def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool =
     """
     moves = any(one.step.moves for one in computed)
     names = tuple(one.column.name for one in target.columns) if moves else target.identity.names
-    if is_whole:
+    if is_whole or target.keeps_old:
         names = tuple(column.name for column in target.table.columns)
     alias = quote_identifier(target.alias)
     seen = [Piece(f", {alias}.{ROW} AS {SEEN}", None)] if target.identity.by_number else []

@@ -17,8 +17,10 @@ from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...gateway.keys.kept import Key, key_of
 from ...results.result import Result
 from ...shards.definitions import keys_of
+from ...sql.constraints import with_columns
 from ...sql.determinism import is_replayable_expression
 from ...sql.insert import ConflictUpdate, InsertParts, parse_conflict
 from ...sql.parameters import parameters_in
@@ -26,10 +28,11 @@ from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .columns import Insertable
 from .job import without_returning
+from .keys.conflicts import keep_first
 from .merge import run_merge
 from .repeated import repeated_rows, tell_repeated
 from .replaying import own_names
-from .returned import hash_of, in_order, without_mark
+from .returned import in_order, without_mark
 
 
 def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:
@@ -41,14 +44,19 @@ def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:
     return conflict
 
 
-def computed_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> ConflictUpdate | None:
-    """The ON CONFLICT DO UPDATE of an INSERT, if the gateway must compute what it does. Raises NotSupportedError."""
-    if is_replayable_expression(without_returning(parts.tail), own_names(gateway)):
+def computed_conflict(
+    gateway: Gateway, table: Table, parts: InsertParts, *, is_needed: bool = False
+) -> ConflictUpdate | None:
+    """The ON CONFLICT DO UPDATE of an INSERT, if the gateway must compute what it does. Raises NotSupportedError.
+
+    is_needed: it must for a reason of the caller's.
+    """
+    if not is_needed and is_replayable_expression(without_returning(parts.tail), own_names(gateway)):
         return moving_conflict(table, parts)
     conflict = parse_conflict(parts.tail)
     if conflict is None:
         raise NotSupportedError(
-            "this form of ON CONFLICT is not understood where its values may differ from one run to the next",
+            "this form of ON CONFLICT is not understood where no shard can resolve it alone",
             hint="Write one column and its value at a time.",
         )
     return conflict
@@ -64,10 +72,15 @@ def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unstea
     named = {name.lower() for name in parts.columns}
     if all(name.lower() in named for name in unsteady):
         return parts
-    unique = {name.lower() for name in _unique_columns(gateway, table)}
+    return as_update(parts, (), _unique_columns(gateway, table))
+
+
+def as_update(parts: InsertParts, columns: Sequence[Insertable], key: Sequence[str]) -> InsertParts:
+    """INSERT OR REPLACE as the ON CONFLICT that it means. columns: the table's. key: those of its one unique key."""
+    unique = {name.lower() for name in key}
     sets = ", ".join(
         f"{quote_identifier(name)} = excluded.{quote_identifier(name)}"
-        for name in parts.columns
+        for name in parts.columns or [one.column.name for one in columns]
         if name.lower() not in unique
     )
     action = f"UPDATE SET {sets}" if sets else "NOTHING"
@@ -96,14 +109,18 @@ def run_conflict(
     conflict: ConflictUpdate,
     rows: str,
     parameters: Parameters,
+    kept: Key | None = None,
 ) -> Result:
-    """Insert or update. rows: a temporary table with the rows to insert, whole. Raises errors.Error."""
-    target = conflict.target or _unique_columns(gateway, table)
-    mark = hash_of(target)
+    """Insert or update. Raises errors.Error.
+
+    rows: a temporary table with the rows to insert, whole. kept: the key of the conflict, if duckraft keeps it.
+    """
+    target = kept or key_of(gateway, table, conflict.target or _unique_columns(gateway, table))
+    mark = f"system.main.hash({', '.join(target.parts)})"
     if conflict.returning:
         conflict = replace(conflict, returning=f"{conflict.returning}, {mark}")
     with at_position(None):
-        _keep_first(connections.gateway, rows, target)
+        keep_first(connections.gateway, [target], rows)
         sql = _as_merge(table, columns, parts, conflict, target, rows)
         result = run_merge(gateway, connections, table, sql, parameters_in(sql, parameters))
         tag = f"INSERT 0 {result.rowcount}"
@@ -135,20 +152,12 @@ def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tupl
     return constraints[0] if len(constraints) == 1 else ()
 
 
-def _keep_first(connection: duck.Connection, rows: str, target: Sequence[str]) -> None:
-    """Of several rows with the same values in the columns `target`, none of them NULL, leave the first."""
-    keys = [quote_identifier(name) for name in target]
-    known = " AND ".join(f"{key} IS NOT NULL" for key in keys)
-    first = f"SELECT system.main.min(rowid) FROM {rows} GROUP BY {', '.join(keys)}"
-    duck.execute(connection, f"DELETE FROM {rows} WHERE {known} AND rowid NOT IN ({first})")
-
-
 def _as_merge(
     table: Table,
     columns: Sequence[Insertable],
     parts: InsertParts,
     conflict: ConflictUpdate,
-    target: Sequence[str],
+    target: Key,
     rows: str,
 ) -> str:
     """ON CONFLICT DO UPDATE of the shard key as the MERGE that it means: a row may move to another shard.
@@ -156,8 +165,13 @@ def _as_merge(
     The new row is one column, `excluded`, so that a bare name means a column of the target.
     """
     alias = quote_identifier(parts.alias or table.name)
+    old, new = (
+        {one.name.lower(): f"{side}.{quote_identifier(one.name)}" for one in table.columns}
+        for side in (alias, "excluded")
+    )
+    terms = [f"{with_columns(part, old)} = {with_columns(part, new)}" for part in target.parts]
     on = " AND ".join(
-        f"{alias}.{quote_identifier(name)} = excluded.{quote_identifier(name)}" for name in target
+        terms + [with_columns(target.condition, side) for side in (old, new) if target.condition]
     )
     listed = ", ".join(quote_identifier(one.column.name) for one in columns)
     values = ", ".join(f"excluded.{quote_identifier(one.column.name)}" for one in columns)

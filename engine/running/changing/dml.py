@@ -171,7 +171,8 @@ def _change(
     planned = planned_change(gateway, sql, parameters)
     if planned is None:
         return _elsewhere(gateway, connections, sql, parameters, verb)
-    if planned.across is None and not old_rows and not _reads_changed_reference(connections, planned):
+    is_staged = bool(old_rows) or connections.transactions.keys.on_staged is not None
+    if planned.across is None and not is_staged and not _reads_changed_reference(connections, planned):
         return _alone(gateway, connections, planned, sql, parameters)
     check_parameters(planned.text, parameters)
     with numbered_from(sql):

@@ -34,6 +34,7 @@ from ...storage.operations import Operation
 from ...types import Column, Parameters, quote_identifier
 from .columns import drawing_defaults, insertable_columns, row_count
 from .conflict import (
+    as_update,
     check_repeated,
     computed_conflict,
     conflict_columns,
@@ -46,6 +47,7 @@ from .dealt import MOST_ROWS, DealtRows, Turns
 from .given_rows import STAGING, cast_query, given_columns, staging, with_names
 from .instants import with_values
 from .job import Load
+from .keys.conflicts import keep_first, kept_conflict, without_conflicts
 from .load import load
 from .pinned import PinnedRows
 from .repeated import tell_repeated
@@ -79,7 +81,8 @@ def _insert(
             )
     must_differ = connections.refuses_repeated_keys and parts.updates_several
     shard = turn if turn is not None else values_shard(gateway, table, parts, sql, parameters)
-    shard = None if must_differ else shard
+    is_staged = connections.transactions.keys.on_staged is not None
+    shard = None if must_differ or is_staged else shard
     if shard is not None:
         with connections.transactions.atomic([shard]) as writers, work(CHANGE, shard) as done:
             writer = writers[shard]
@@ -102,15 +105,31 @@ def _insert(
             # DuckDB checks names, types and the number of columns before a row moves.
             check(connection, target, parameters)
             parts = with_names(connection, parts, parameters)
-        conflict = computed_conflict(gateway, table, parts)
+        kept = kept_conflict(gateway, table, parts)
+        if kept and parts.verb == "INSERT OR REPLACE INTO":
+            parts = as_update(parts, columns, kept[0].columns)
+        conflict = computed_conflict(
+            gateway, table, parts, is_needed=is_staged or (bool(kept) and not parts.ignores)
+        )
         rows = f"temp.{STAGING}"
-        is_staged = parts.is_values or must_differ or conflict is not None
+        is_staged = parts.is_values or must_differ or conflict is not None or bool(kept)
         if is_staged:
             execute(connection, target, parameters)
-        if must_differ or (conflict is not None and parts.updates_several):
+        if kept and parts.ignores:
+            parts = without_conflicts(connections, kept, parts, rows)
+        elif kept:
+            tell_repeated(
+                connections,
+                table,
+                kept[0].parts if not all(kept[0].columns) else kept[0].columns,
+                keep_first(connection, kept, rows),
+            )
+        elif must_differ or (conflict is not None and parts.updates_several):
             check_repeated(connections, gateway, table, parts, rows)
         if conflict is not None:
-            return run_conflict(gateway, connections, table, columns, parts, conflict, rows, parameters)
+            return run_conflict(
+                gateway, connections, table, columns, parts, conflict, rows, parameters, *kept
+            )
         unsteady = unsteady_defaults(gateway, columns)
         parts = named_replacement(gateway, table, parts, unsteady)
         given = given_columns(table, columns, parts, unsteady)
@@ -200,6 +219,8 @@ def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> Pi
 def _runs_alone(gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> Analysis | None:
     """An INSERT of a VALUES list, parsed, if a shard can run it by itself as long as all rows are its own."""
     if not parts.is_values or gateway.calls_macro(sql) or moving_conflict(table, parts) is not None:
+        return None
+    if kept_conflict(gateway, table, parts):
         return None
     analysis = analyse(sql, gateway.catalog)
     if analysis is None or len(analysis.refs) != 1 or analysis.others:

@@ -17,6 +17,7 @@ from functools import lru_cache
 from ...catalog.model import Table
 from ...gateway.connections.write_target import PinnedKey
 from ...gateway.gateway import Gateway
+from ...gateway.keys.kept import KeptKeys
 from ...planner.comparison import Constant
 from ...sql.classify import StatementKind, begins_as_write
 from ...sql.determinism import is_replayable, may_be_zoned, mentions_time_zone, without_instants
@@ -29,6 +30,7 @@ from .columns import insertable_columns
 from .dealt import DealtRows
 from .dml import planned_change
 from .insert import mixes_up, pinned_values
+from .keys.row_changes import change_of
 from .pinned import Choice, PinnedRows
 from .replaying import own_names
 from .targets import WriteTargets
@@ -186,7 +188,9 @@ class WriteShapes:
             found = self._change(text, parameters)
         else:
             return None
-        if found is None or self._targets.is_linked(found.table):
+        if found is None or self._targets.related(found.table):
+            return None
+        if self._gateway.shared(KeptKeys).of(found.table).broken_by(change_of(kind, text)):
             return None
         pinned: PinnedRows | DealtRows | None = found.pinned
         if isinstance(pinned, PinnedRows):

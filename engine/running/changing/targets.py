@@ -14,9 +14,9 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
-from ...gateway.connections.key_checks import KeptKeys, KeyCheck, change_of
 from ...gateway.connections.write_target import WriteTarget
 from ...gateway.gateway import Gateway
+from ...gateway.keys.kept import KeptKeys
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import parse_copy, parse_insert
@@ -26,6 +26,8 @@ from ...types import Parameters
 from .dealt import DealtRows
 from .dml import planned_change, truncated_tables
 from .insert import pinned_values
+from .keys.differences import rows_with
+from .keys.row_changes import change_of
 
 
 class WriteTargets:
@@ -35,7 +37,7 @@ class WriteTargets:
         self._gateway = gateway
         self._lock = threading.Lock()
         self._relations: tuple[int, Mapping[tuple[str, str], frozenset[tuple[str, str]]]] = (-1, {})
-        self._kept = KeptKeys(gateway.catalog)
+        self._kept = gateway.shared(KeptKeys)
 
     def of(self, statement: Statement, parameters: Parameters) -> tuple[WriteTarget, ...]:
         """What a statement can write, the table that it names first; empty for one that is about no table of ours.
@@ -48,40 +50,28 @@ class WriteTargets:
         else:
             target = self._target(sql, parameters, statement.kind)
             found = [] if target is None else [target]
-        found = [self._with_checks(target, sql, statement.kind) for target in found]
-        acting = [check for target in found for check in target.checks if check.action]
-        targets = [self._with_related(target) for target in [*found, *self._changed_by(acting)]]
+        targets = [self._with_related(self._with_keys(target, statement)) for target in found]
         return tuple(target for several in targets for target in several)
 
-    def _changed_by(self, acting: list[KeyCheck]) -> list[WriteTarget]:
-        """What foreign keys change whose checks act, and those that these may make act."""
-        targets: list[WriteTarget] = []
-        seen: set[tuple[tuple[str, str], str, str]] = set()
-        while acting:
-            check = acting.pop()
-            about = (check.child.key, check.key.name, check.action)
-            if about not in seen:
-                seen.add(about)
-                following = self._keys().following(check)
-                targets.append(replace(_whole(check.child), checks=following))
-                acting += [one for one in following if one.action]
-        return targets
-
-    def _with_checks(self, target: WriteTarget, sql: str, kind: StatementKind) -> WriteTarget:
-        """A target with the foreign keys that the statement can break."""
-        kept = self._keys()
-        if not kept.concern(target.table):
+    def _with_keys(self, target: WriteTarget, statement: Statement) -> WriteTarget:
+        """A target with the keys that the statement can break."""
+        kept = self._kept.of(target.table)
+        if not kept:
             return target
-        return replace(target, checks=tuple(kept.checks(change_of(target.table, kind, sql))))
-
-    def _keys(self) -> KeptKeys:
-        if self._kept.version != self._gateway.catalog.version:
-            self._kept = KeptKeys(self._gateway.catalog)
-        return self._kept
+        change = change_of(statement.kind, statement.text)
+        breaks = kept.broken_by(change)
+        if (
+            breaks
+            and not change.only_inserts
+            and target.keys
+            and rows_with(target.table, target.keys) is None
+        ):
+            target = replace(target, keys=None)  # The rows that are compared must be locked.
+        return replace(target, breaks=breaks, change=change)
 
     def is_linked(self, table: Table) -> bool:
-        """Whether a foreign key links this table to another or to itself."""
-        return self._keys().concern(table) or bool(self.related(table))
+        """Whether an INSERT into this table has to look at others, or at other shards."""
+        return bool(table.unique_keys or table.foreign_keys or self.related(table))
 
     def _with_related(self, target: WriteTarget) -> tuple[WriteTarget, ...]:
         """A target, and what foreign keys make DuckDB look at."""
@@ -92,7 +82,7 @@ class WriteTargets:
         return (whole, *(_beside(table, target.shards) for table in related))
 
     def related(self, table: Table) -> list[Table]:
-        """The tables, besides itself, that a foreign key links to this one, in either direction."""
+        """The tables, besides itself, that a foreign key of DuckDB links to this one, in either direction."""
         catalog = self._gateway.catalog
         version, found = self._relations
         if version != catalog.version:

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from ...catalog.definition import Shape, check_keys
 from ...catalog.model import Table
 from ...gateway.composed import Composed
 from ...shards.names import shard_table
@@ -55,11 +54,6 @@ def item_added(rest: Sequence[Lexeme]) -> list[Lexeme] | None:
         return None
     start = next((at for at, lexeme in enumerate(rest) if lexeme.upper not in _BEFORE_ITEM), len(rest))
     return list(rest[start:]) or None
-
-
-def check_unique(unique: AddedUnique) -> None:
-    """Raise NotSupportedError for a key that no shard could keep unique."""
-    check_keys(Shape((), (), (unique.clause.columns,)), unique.table.strategy, unique.clause.start + 1)
 
 
 def _without(statement: Composed, clause: UniqueClause) -> Composed:

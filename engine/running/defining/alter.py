@@ -12,7 +12,7 @@ import re
 from dataclasses import replace
 
 from ...catalog.definition import check_keys, with_renamed_key
-from ...catalog.model import Catalog, Definition, Table
+from ...catalog.model import Catalog, Definition, KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
 from ...gateway.composed import Composed, execute
@@ -28,7 +28,6 @@ from ...shards.definitions import keys_of
 from ...shards.names import shard_table
 from ...shards.shapes import shape_on
 from ...sql.clauses import parse_replication
-from ...sql.constraints import ForeignKeyClause
 from ...sql.declared_types import as_duckdb
 from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
@@ -36,7 +35,7 @@ from ...sql.sequences import draws, on_shards
 from ...storage import duck
 from ...types import quote_identifier
 from .added_unique import added_unique
-from .altered_keys import alter_constraint, check_columns, with_added_keys, without_added_keys
+from .altered_keys import alter_constraint, altered_keys
 from .constraint_names import names_after
 from .declaring import with_declared
 from .filled import filled_column
@@ -76,11 +75,10 @@ def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result
         return Result((), "ALTER TABLE")
     if alter_constraint(gateway, connections, table, sql, rest):
         return Result((), "ALTER TABLE")
-    clauses: list[ForeignKeyClause] = []
-    if table.is_reference:
-        sql, clauses = without_added_keys(sql, rest)
-        rest = significant(sql)[found[1] :]
-        table = check_columns(gateway, table, rest)
+    table = gateway.catalog.tables[table.key]
+    sql, keys = altered_keys(table, sql, rest)
+    rest = significant(sql)[found[1] :]
+    keys.before(gateway.catalog, table)
     words = [lexeme.upper for lexeme in rest]
     if words[:2] == ["SET", "REPLICATION"]:
         return set_mode(gateway, table, parse_replication(sql, found[1] + 2), rest[1].start + 1)
@@ -100,11 +98,12 @@ def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result
 
     def catalog_after(writers: Writers) -> Catalog:
         connection = writers[table.placements[0]].connection
-        changed = _reread(connection, table, renamed)
+        catalog = keys.before(gateway.catalog, table)
+        changed = _reread(connection, catalog.tables[table.key], renamed)
         changed = replace(changed, columns=with_declared(changed.columns, table.columns, declared, renamed))
         changed = replace(changed, constraint_names=names_after(gateway, connection, table, rest))
-        changed = with_added_keys(gateway, connection, changed, clauses)
-        catalog = gateway.catalog.with_table(changed)
+        changed = keys.after(gateway, connections, changed, writers)
+        catalog = catalog.with_table(changed)
         return catalog if renamed is None else with_column_renamed(catalog, changed, *renamed)
 
     before = gateway.catalog.version
@@ -191,7 +190,8 @@ def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] 
         if types.get(key.name.lower()) != key.type:
             raise _cannot_change_key(table, key.name)
     check_keys(shape, strategy, None)
-    return replace(table, columns=shape.columns, primary_key=shape.primary_key, strategy=strategy)
+    kept = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
+    return replace(table, columns=shape.columns, primary_key=shape.primary_key or kept, strategy=strategy)
 
 
 def _check_alteration(connections: SessionConnections, table: Table, sql: str, rest: list[Lexeme]) -> None:

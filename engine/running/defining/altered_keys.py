@@ -1,132 +1,289 @@
-"""ALTER TABLE and the foreign keys of reference tables.
+"""ALTER TABLE and the keys that duckraft keeps.
 
-    ADD [CONSTRAINT c] FOREIGN KEY (…) REFERENCES …      DROP CONSTRAINT [IF EXISTS] c
-    ADD [COLUMN] name type REFERENCES …                  DROP, RENAME and TYPE of columns that a key names
+    ADD [CONSTRAINT c] FOREIGN KEY | UNIQUE | PRIMARY KEY …      DROP CONSTRAINT [IF EXISTS] c [CASCADE]
+    ADD [COLUMN] name type REFERENCES | UNIQUE | PRIMARY KEY …   RENAME CONSTRAINT c TO d
+    DROP, TYPE and DROP NOT NULL of columns that a key names
 
-Promises: a key that is added holds for the rows that are there.
-Leaves to others: what a key means (`kept_keys.py`), the rest of the alteration (`alter.py`).
+Promises: a key that is added, or whose column gets another type, holds for the rows that are there.
+Leaves to others: what a key means (`kept_keys.py`, `unique_keys.py`), the rest of the alteration (`alter.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import replace
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
-from ...catalog.model import Table
-from ...errors import AS_REFERENCE, NotSupportedError, ProgrammingError
+from ...catalog.model import Catalog, KeyKind, Table
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...shards.definitions import constraint_called, unique_keys
-from ...sql.constraints import ForeignKeyClause, foreign_keys_in, is_of_table
+from ...gateway.keys.checks import check_link, check_unique
+from ...gateway.keys.finder import Finder
+from ...gateway.keys.kept import columns_in, link_of, unique_of
+from ...shards.definitions import constraint_called, constraints_of, defaults_and_generated, keys_of
+from ...shards.names import shard_table
+from ...sql.constraints import (
+    ForeignKeyClause,
+    UniqueClause,
+    blanked,
+    foreign_keys_in,
+    is_of_table,
+    unique_keys_in,
+)
 from ...sql.lexer import Lexeme
 from ...sql.words import Words
-from ...storage import duck
+from ...types import quote_identifier
 from .added_unique import item_added
-from .foreign_keys import check_unneeded, keys_to
+from .foreign_keys import keys_to, without_keys_on
+from .indexed import change_indexed
 from .indexes import drop_unique_index
-from .kept_keys import check_rows, with_keys
+from .kept_keys import check_types, with_keys
+from .shard_changes import Writers
+from .unique_keys import free_name, is_kept, with_constraints, without_key
 
 
-def without_added_keys(sql: str, rest: Sequence[Lexeme]) -> tuple[str, list[ForeignKeyClause]]:
-    """An ALTER TABLE with blanks in the place of the foreign keys that come with a column, and these."""
+@dataclass(frozen=True, slots=True)
+class AlteredKeys:
+    """What an ALTER TABLE does to the keys that duckraft keeps.
+
+    dropped, retyped: the folded name of a column that goes, or gets another type. cascades: whether foreign keys that
+    refer to a column go with it.
+    """
+
+    foreign: Sequence[ForeignKeyClause] = ()
+    unique: Sequence[UniqueClause] = ()
+    dropped: str | None = None
+    retyped: str | None = None
+    cascades: bool = False
+
+    def before(self, catalog: Catalog, table: Table) -> Catalog:
+        """The catalog without the keys that go with a column. Raises ProgrammingError if others refer to it."""
+        name = self.dropped
+        if name is None:
+            return catalog
+        foreign = tuple(key for key in table.foreign_keys if name not in map(str.lower, key.columns))
+        table = replace(table, foreign_keys=foreign)
+        for key in table.unique_keys:
+            if name in columns_in(table, key):
+                table = without_key(table, key)
+        return without_keys_on(
+            catalog.with_table(table),
+            table,
+            lambda columns: name in columns,
+            f'column "{name}"',
+            cascade=self.cascades,
+        )
+
+    def after(
+        self, gateway: Gateway, connections: SessionConnections, table: Table, writers: Writers | None
+    ) -> Table:
+        """The altered table with the keys that come, all of which its rows keep. Raises errors.Error.
+
+        writers: those that see the alteration; None if no shard is altered.
+        """
+        if not (self.foreign or self.unique or self.retyped):
+            return table
+        finder = Finder(gateway, connections, writers)
+        with gateway.asking(about_rows=False) as beside:
+            connection = beside if writers is None else writers[table.placements[0]].connection
+            taken = [one.name for one in constraints_of(connection, table)]
+            if self.unique:
+                _check_stored(self.unique, defaults_and_generated(connection, shard_table(table, 0))[1])
+            changed = with_constraints(gateway, table, self.unique, taken)
+            changed = with_keys(gateway, changed, keys_of(connection, table), self.foreign, taken)
+            for key in changed.unique_keys:
+                if key not in table.unique_keys or self.retyped in columns_in(table, key):
+                    check_unique(finder, unique_of(gateway, changed, key, connection))
+        for child, foreign in [
+            *((changed, one) for one in changed.foreign_keys),
+            *keys_to(gateway.catalog, table),
+        ]:
+            parent = (
+                changed if foreign.parent_key == table.key else gateway.catalog.tables[foreign.parent_key]
+            )
+            own = (*foreign.columns * (child is changed), *foreign.parent_columns * (parent is changed))
+            if (child is changed and foreign not in table.foreign_keys) or self.retyped in map(
+                str.lower, own
+            ):
+                check_types(child, foreign, parent)
+                check_link(finder, link_of(gateway, child, foreign, parent))
+        return changed
+
+
+def altered_keys(table: Table, sql: str, rest: Sequence[Lexeme]) -> tuple[str, AlteredKeys]:
+    """An ALTER TABLE of a column as the shards get it, and what it does to keys. Raises errors.Error.
+
+    rest: what stands behind the table's name.
+    """
+    words = [lexeme.upper for lexeme in rest]
     item = item_added(rest)
-    clauses = [] if item is None or is_of_table(item) else list(foreign_keys_in(item))
-    for clause in clauses:
-        sql = sql[: clause.start] + " " * (clause.end - clause.start) + sql[clause.end :]
-    return sql, clauses
-
-
-def with_added_keys(
-    gateway: Gateway, connection: duck.Connection, table: Table, clauses: Sequence[ForeignKeyClause]
-) -> Table:
-    """A table with more foreign keys, which its rows keep. connection: one that sees the rows. Raises errors.Error."""
-    if not clauses:
-        return table
-    own_keys = unique_keys(gateway.instance, table) if any(map(_refers_to(table), clauses)) else []
-    changed = with_keys(gateway, table, own_keys, clauses)
-    check_rows(gateway, connection, changed, changed.foreign_keys[len(table.foreign_keys) :])
-    return changed
+    if item is not None:
+        return _of_added(table, sql, item, may_be_there="EXISTS" in words[:5])
+    at = next((at for at in range(1, len(rest)) if words[at] not in ("COLUMN", "IF", "EXISTS")), None)
+    if at is None or words[1] == "CONSTRAINT":
+        return sql, AlteredKeys()
+    name = rest[at].identifier.lower()
+    if words[0] == "DROP" and words[at + 1 :] in ([], ["CASCADE"], ["RESTRICT"]):
+        return sql, AlteredKeys(dropped=name, cascades=words[-1] == "CASCADE")
+    if words[0] == "ALTER" and "TYPE" in words[at + 1 : at + 4]:
+        return sql, AlteredKeys(retyped=name)
+    is_primary = any(
+        key.kind is KeyKind.PRIMARY and name in columns_in(table, key) for key in table.unique_keys
+    )
+    if words[0] == "ALTER" and words[at + 1 :] == ["DROP", "NOT", "NULL"] and is_primary:
+        raise ProgrammingError(f'column "{rest[at].identifier}" is in a primary key', sqlstate="42P16")
+    return sql, AlteredKeys()
 
 
 def alter_constraint(
     gateway: Gateway, connections: SessionConnections, table: Table, sql: str, rest: Sequence[Lexeme]
 ) -> bool:
-    """Run an ALTER TABLE that adds a foreign key to a reference table, or drops a constraint. Whether it was one.
+    """Run an ALTER TABLE that adds a key for duckraft to keep, drops or renames a constraint. Whether it was one.
 
     rest: what stands behind the table's name. Raises errors.Error.
     """
+    if not rest:
+        return False
     item = item_added(rest)
     if item is not None and is_of_table(item):
-        clauses = list(foreign_keys_in(item))
-        if not clauses:
-            return False
-        if not table.is_reference:
-            raise NotSupportedError(
-                f'a foreign key cannot be added to the sharded table "{table.name}"',
-                hint=f"A sharded table gets its foreign keys in CREATE TABLE. Or make it REFERENCE. {AS_REFERENCE}",
-                position=clauses[0].position,
-            )
-        with gateway.asking() as connection:
-            _publish(gateway, with_added_keys(gateway, connection, table, clauses))
-        return True
-    words = Words(sql, "ALTER TABLE name DROP CONSTRAINT [IF EXISTS] name")
+        return _add(gateway, connections, table, item)
+    words = Words(sql, "ALTER TABLE name DROP CONSTRAINT [IF EXISTS] name | RENAME CONSTRAINT name TO name")
     words.index = next(at for at, lexeme in enumerate(words.lexemes) if lexeme.start == rest[0].start)
-    if not words.take("DROP", "CONSTRAINT"):
+    if words.take("DROP", "CONSTRAINT"):
+        return _drop(gateway, connections, table, words)
+    return words.take("RENAME", "CONSTRAINT") and _rename(gateway, table, words)
+
+
+def _of_added(table: Table, sql: str, item: list[Lexeme], *, may_be_there: bool) -> tuple[str, AlteredKeys]:
+    if is_of_table(item):
+        return blanked(sql, [clause.timing for clause in unique_keys_in(item)]), AlteredKeys()
+    foreign, all_unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
+    unique = [clause for clause in all_unique if is_kept(table, clause)]
+    spans = [(clause.start, clause.end) for clause in foreign] + [
+        (clause.start, clause.end) for clause in unique
+    ]
+    sql = blanked(sql, spans + [clause.timing for clause in all_unique])
+    if may_be_there and item[0].identifier.lower() in (column.name.lower() for column in table.columns):
+        return sql, AlteredKeys()
+    if any(clause.is_primary for clause in unique):
+        _check_has_no_primary(table)
+        sql = f"{sql[: item[-1].end]} NOT NULL{sql[item[-1].end :]}"
+    return sql, AlteredKeys(foreign, unique)
+
+
+def _add(gateway: Gateway, connections: SessionConnections, table: Table, item: list[Lexeme]) -> bool:
+    foreign, unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
+    if unique and unique[0].is_primary:
+        _check_has_no_primary(table)
+    if not foreign and not (unique and is_kept(table, unique[0])):
         return False
-    may_be_missing = words.take("IF", "EXISTS")
-    name = words.name()
-    words.take_one("RESTRICT", "CASCADE")
-    words.finish()
-    kept = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
-    if kept != table.foreign_keys:
-        _publish(gateway, replace(table, foreign_keys=kept))
-        return True
-    with gateway.asking() as connection:
-        found = constraint_called(connection, table, name)
-    if found is not None:
-        check_unneeded(gateway, table, found.columns, name)
-        return False  # The table has to be altered itself.
-    if not drop_unique_index(gateway, connections, table, name) and not may_be_missing:
+    end = foreign[0].end if foreign else unique[0].end
+    behind = [lexeme for lexeme in item if lexeme.start >= end and lexeme.text != ";"]
+    if behind and not (foreign and [lexeme.upper for lexeme in behind] == ["NOT", "VALID"]):
         raise ProgrammingError(
-            f'constraint "{name}" of relation "{table.name}" does not exist', sqlstate="42704"
+            f'syntax error at or near "{behind[0].text}"', sqlstate="42601", position=behind[0].start + 1
         )
+    keys = AlteredKeys(foreign, unique)
+    changed = keys.after(gateway, connections, table, None)
+    if changed.primary_key == table.primary_key:
+        _publish(gateway, gateway.catalog.with_table(changed))
+        return True
+    statements = {
+        home: [
+            Composed(
+                (
+                    (
+                        f"ALTER TABLE {shard_table(table, number)} ALTER {quote_identifier(name)} SET NOT NULL",
+                        None,
+                    ),
+                )
+            )
+            for name in changed.primary_key
+        ]
+        for number, home in enumerate(table.placements)
+    }
+    before = gateway.catalog.version
+    change_indexed(gateway, connections, table, statements, lambda _: gateway.catalog.with_table(changed))
+    gateway.views.show_since(before)
     return True
 
 
-def check_columns(gateway: Gateway, table: Table, rest: Sequence[Lexeme]) -> Table:
-    """The table without the foreign keys that go with a column that an ALTER TABLE drops.
+def _drop(gateway: Gateway, connections: SessionConnections, table: Table, words: Words) -> bool:
+    may_be_missing = words.take("IF", "EXISTS")
+    name = words.name()
+    cascade = words.take_one("RESTRICT", "CASCADE") == "CASCADE"
+    words.finish()
 
-    Raises errors.Error where other tables refer to a column that is dropped, or where one of a key gets another type.
-    """
-    words = [lexeme.upper for lexeme in rest]
-    at = next((at for at in range(1, len(rest)) if words[at] not in ("COLUMN", "IF", "EXISTS")), None)
-    if (
-        at is None
-        or words[0] not in ("DROP", "ALTER")
-        or (words[0] == "ALTER" and "TYPE" not in words[at + 1 :])
-    ):
-        return table
-    name = rest[at].identifier.lower()
-    own = [key for key in table.foreign_keys if name in map(str.lower, key.columns)]
-    others = [
-        (child, key)
-        for child, key in [*keys_to(gateway.catalog, table), *((table, key) for key in table.foreign_keys)]
-        if key.parent_key == table.key and name in map(str.lower, key.parent_columns)
-    ]
-    if others or (own and words[0] == "ALTER"):
-        child, key = others[0] if others else (table, own[0])
-        raise ProgrammingError(
-            f'column "{rest[at].identifier}" is in the foreign key "{key.name}" of "{child.name}"',
-            sqlstate="2BP01",
-            hint=f"ALTER TABLE {child.name} DROP CONSTRAINT {key.name} first.",
-        )
-    return replace(table, foreign_keys=tuple(key for key in table.foreign_keys if key not in own))
+    def unneeded(columns: Sequence[str]) -> Catalog:
+        unique = {column.lower() for column in columns}
+        return without_keys_on(gateway.catalog, table, unique.__eq__, f'"{name}"', cascade=cascade)
 
-
-def _refers_to(table: Table) -> Callable[[ForeignKeyClause], bool]:
-    return lambda clause: clause.parent[-1].lower() == table.name.lower()
+    foreign = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
+    if foreign != table.foreign_keys:
+        _publish(gateway, gateway.catalog.with_table(replace(table, foreign_keys=foreign)))
+        return True
+    for key in table.unique_keys:
+        if key.name.lower() == name.lower() and key.kind is not KeyKind.INDEX:
+            catalog = unneeded(key.columns)
+            _publish(gateway, catalog.with_table(without_key(catalog.tables[table.key], key)))
+            return True
+    with gateway.asking() as connection:
+        found = constraint_called(connection, table, name)
+    if found is not None:
+        catalog = unneeded(found.columns) if found.kind in ("PRIMARY KEY", "UNIQUE") else gateway.catalog
+        if catalog is not gateway.catalog:
+            _publish(gateway, catalog)
+        return False  # The table has to be altered itself.
+    if not drop_unique_index(gateway, connections, table, name) and not may_be_missing:
+        raise _missing(table, name)
+    return True
 
 
-def _publish(gateway: Gateway, table: Table) -> None:
-    gateway.catalogs.publish(gateway.catalog.with_table(table))
-    gateway.views.show(table)
+def _rename(gateway: Gateway, table: Table, words: Words) -> bool:
+    before = words.name()
+    words.expect("TO")
+    with gateway.asking(about_rows=False) as connection:
+        names = [one.name for one in constraints_of(connection, table)]
+    after = free_name(table, words.name(), "", names)
+    words.finish()
+
+    def named(name: str) -> str:
+        return after if name.lower() == before.lower() else name
+
+    changed = replace(
+        table,
+        foreign_keys=tuple(replace(key, name=named(key.name)) for key in table.foreign_keys),
+        unique_keys=tuple(
+            key if key.kind is KeyKind.INDEX else replace(key, name=named(key.name))
+            for key in table.unique_keys
+        ),
+        constraint_names=tuple(map(named, names)) if after in map(named, names) else table.constraint_names,
+    )
+    if changed == table:
+        raise _missing(table, before)
+    _publish(gateway, gateway.catalog.with_table(changed))
+    return True
+
+
+def _check_has_no_primary(table: Table) -> None:
+    if table.primary_key:
+        raise ProgrammingError(f'table "{table.name}" can have only one primary key', sqlstate="42P16")
+
+
+def _check_stored(clauses: Sequence[UniqueClause], generated: dict[str, str]) -> None:
+    """Refuse a key of generated columns, as DuckDB does."""
+    if {name.lower() for name in generated} & {name.lower() for clause in clauses for name in clause.columns}:
+        raise NotSupportedError("Constraints on generated columns are not supported yet")
+
+
+def _missing(table: Table, name: str) -> ProgrammingError:
+    return ProgrammingError(
+        f'constraint "{name}" of relation "{table.name}" does not exist', sqlstate="42704"
+    )
+
+
+def _publish(gateway: Gateway, catalog: Catalog) -> None:
+    before = gateway.catalog.version
+    gateway.catalogs.publish(catalog)
+    gateway.views.show_since(before)

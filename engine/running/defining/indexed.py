@@ -20,7 +20,7 @@ from ...sql.lexer import significant
 from ...sql.names import folded, name_at
 from ...transactions.expression_indexes import check_indexes_made
 from ...types import quote_identifier, quote_string
-from .added_unique import AddedUnique, check_unique
+from .added_unique import AddedUnique
 from .filled import FilledColumn
 from .rebuilt import Rebuilt, is_refused
 from .shard_changes import Writers, change_shards
@@ -64,7 +64,6 @@ def change_indexed(
         refusal: Error = error
     if refusal.sqlstate == _HAS_DEPENDENTS:
         if unique is not None:
-            check_unique(unique)
             statements = {
                 home: unique.on_shard(number, statements[home][0])
                 for number, home in enumerate(table.placements)

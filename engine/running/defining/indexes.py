@@ -1,26 +1,34 @@
 """CREATE INDEX and DROP INDEX: an index of a sharded table is on each of its shards, or on none.
 
+DuckDB has no partial indexes, and keeps unique what one shard has. So there they are whole, and not unique unless they
+have the shard key; the catalog has the unique key.
 Leaves to others: how the shards change together (`shard_changes.py`).
 """
 
 from __future__ import annotations
 
-from ...catalog.model import Table
-from ...errors import AS_REFERENCE, NotSupportedError, ProgrammingError
+from dataclasses import replace
+
+from ...catalog.model import Catalog, KeyKind, Table
+from ...errors import ProgrammingError
 from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...gateway.keys.checks import check_unique
+from ...gateway.keys.finder import Finder
+from ...gateway.keys.kept import unique_of
 from ...results.result import Result
-from ...shards.definitions import homes_of_index, indexes_of
+from ...shards.definitions import homes_of_index, indexes_of, keys_of, table_of_index
 from ...shards.names import shard_table
-from ...sql.constraints import indexed_columns, items_of
-from ...sql.lexer import Lexeme, significant
+from ...sql.constraints import blanked, index_clause, indexed_columns
+from ...sql.lexer import significant
 from ...sql.names import name_at, object_name
 from ...sql.several import dropped_names
 from ...storage import duck
 from ...types import quote_identifier
-from .foreign_keys import check_unneeded
+from .foreign_keys import without_keys_on
 from .shard_changes import change_shards
+from .unique_keys import check_index, free_name, key_of_index, stays_on_shard
 
 
 def create_index(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
@@ -38,14 +46,29 @@ def create_index(gateway: Gateway, connections: SessionConnections, sql: str) ->
         if "EXISTS" in words:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
-    if "UNIQUE" in words:
-        _check_unique(table, lexemes[found[1] :])
+    clause = index_clause(sql, lexemes[found[1] :])
+    key = None
+    if (
+        clause is not None
+        and "UNIQUE" in words
+        and (clause.condition or not stays_on_shard(table, clause.columns))
+    ):
+        key = key_of_index(gateway, table, free_name(table, name, name), clause)
+        check_unique(Finder(gateway, connections), unique_of(gateway, table, key))
+        unique = lexemes[words.index("UNIQUE")]
+        sql = blanked(sql, [(unique.start, unique.end)])
+    elif clause is not None and clause.condition:
+        check_index(gateway, table, clause)
     start, end = lexemes[at].start, lexemes[found[1] - 1].end
+    behind = sql[end : None if clause is None else clause.end]
     statements = {
-        home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (sql[end:], end)))]
+        home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (behind, end)))]
         for number, home in enumerate(table.placements)
     }
-    change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())
+    catalog = gateway.catalog
+    if key is not None:
+        catalog = catalog.with_table(replace(table, unique_keys=(*table.unique_keys, key)))
+    _change(gateway, connections, statements, catalog)
     return Result((), "CREATE INDEX")
 
 
@@ -63,37 +86,60 @@ def drop_index(gateway: Gateway, connections: SessionConnections, sql: str) -> R
     statements = {
         number: [Composed(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
     }
-    change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())
+    cascade = "CASCADE" in (lexeme.upper for lexeme in significant(sql)[-2:])
+    _change(
+        gateway,
+        connections,
+        statements,
+        _without_index(gateway, gateway.schema_and_name(name), cascade=cascade),
+    )
     return Result((), "DROP INDEX")
 
 
 def drop_unique_index(gateway: Gateway, connections: SessionConnections, table: Table, name: str) -> bool:
     """Drop the index that keeps a unique key of a table; whether there is one of this name. Raises errors.Error."""
+    if _unique_columns(gateway, table, name) is None:
+        return False
+    drop_index(gateway, connections, f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}")
+    return True
+
+
+def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) -> Catalog:
+    """The catalog without the unique key that an index is, if it is one. Raises ProgrammingError if that is needed."""
+    catalog = gateway.catalog
+    table = table_of_index(gateway.instance, catalog, name)
+    columns = None if table is None else _unique_columns(gateway, table, name[1])
+    if table is None or columns is None:
+        return catalog
+    left = tuple(key for key in table.unique_keys if key.name.lower() != name[1].lower())
+    catalog = catalog.with_table(replace(table, unique_keys=left))
+    others = [key.columns for key in left if key.is_plain] + keys_of(gateway.instance, table)
+    unique = {column.lower() for column in columns}
+    if any(unique == {column.lower() for column in other} for other in others):
+        return catalog
+    return without_keys_on(catalog, table, unique.__eq__, f'"{name[1]}"', cascade=cascade)
+
+
+def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...] | None:
+    """The columns that an index of a table keeps unique for all rows; None if it is no unique index."""
+    for key in table.unique_keys:
+        if key.kind is KeyKind.INDEX and key.name.lower() == name.lower():
+            return key.columns if key.is_plain else ()
     with gateway.asking() as connection:
         indexes = indexes_of(connection, table)
     found = [index for index in indexes if index.is_unique and index.name.lower() == name.lower()]
-    if found:
-        check_unneeded(gateway, table, indexed_columns(found[0].sql), name)
-        drop_index(
-            gateway, connections, f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}"
-        )
-    return bool(found)
+    return indexed_columns(found[0].sql) if found else None
 
 
-def _check_unique(table: Table, lexemes: list[Lexeme]) -> None:
-    """Refuse an index whose values could be unique on each shard and not over all. lexemes: behind the table's name."""
-    if table.is_reference:
-        return
-    columns = {
-        item[0].identifier.lower()
-        for item in items_of(lexemes)
-        if item and (len(item) == 1 or item[1].text == ")" or item[1].upper in ("ASC", "DESC", "NULLS"))
-    }
-    if table.shard_key and {name.lower() for name in table.shard_key} <= columns:
-        return
-    by = f"the shard key ({', '.join(table.shard_key)})" if table.shard_key else "a shard key"
-    raise NotSupportedError(
-        f'a unique index of "{table.name}" that does not contain {by} cannot be kept: no shard sees the others\' rows',
-        hint="Add the shard key to the columns, shard the table by columns of the index, or make it REFERENCE. "
-        + AS_REFERENCE,
+def _change(
+    gateway: Gateway, connections: SessionConnections, statements: dict[int, list[Composed]], catalog: Catalog
+) -> None:
+    """Change the shards, and have the catalog take the tables of this one."""
+    before = gateway.catalog.version
+    change_shards(
+        gateway,
+        connections,
+        statements,
+        lambda _: replace(gateway.catalog, tables=catalog.tables, version=catalog.version + 1),
     )
+    gateway.views.show_since(before)

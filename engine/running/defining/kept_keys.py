@@ -1,26 +1,24 @@
-"""The foreign keys of reference tables, which duckraft keeps itself: how they come into the catalog, and go.
+"""Foreign keys, which duckraft keeps itself: how they come into the catalog, and go.
 
-DuckDB's own would not let a row change that others refer to, nor be checked at COMMIT. So the tables on the shard are
-made without them, and the catalog says what they are.
+DuckDB's own see one file, would not let a row change that others refer to, nor be checked at COMMIT. So the tables on
+the shards are made without them, and the catalog says what they are.
 Promises: in a catalog that these functions give, the table and the columns that a key refers to are there, and unique.
-Leaves to others: checking rows (`gateway/connections/key_checks.py`), keys of sharded tables (`foreign_keys.py`).
+Leaves to others: checking rows (`gateway/keys/`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
-from ...catalog.model import Catalog, ForeignKey, Table
+from ...catalog.model import Catalog, ForeignKey, Table, TableState
 from ...errors import NotSupportedError, ProgrammingError
-from ...gateway.connections.key_checks import KeyCheck
 from ...gateway.gateway import Gateway
-from ...shards.definitions import unique_keys
+from ...shards.definitions import default_name, unique_keys
 from ...sql.clauses import CreateTable
 from ...sql.constraints import ForeignKeyClause, cut_foreign_keys
-from ...storage import duck
 from ...types import INTEGER_TYPES, Column
-from .foreign_keys import across_files
+from .unique_keys import free_name, with_renamed
 
 _NUMBERS = INTEGER_TYPES | {"FLOAT", "DOUBLE"}
 
@@ -33,25 +31,34 @@ def without_keys(create: CreateTable) -> tuple[CreateTable, list[ForeignKeyClaus
 
 
 def with_keys(
-    gateway: Gateway, table: Table, own_keys: Iterable[Sequence[str]], clauses: Iterable[ForeignKeyClause]
+    gateway: Gateway,
+    table: Table,
+    own_keys: Sequence[Sequence[str]],
+    clauses: Iterable[ForeignKeyClause],
+    taken: Collection[str] = (),
 ) -> Table:
-    """A table with more foreign keys. own_keys: its columns that are unique together. Raises errors.Error."""
+    """A table with more foreign keys. Raises errors.Error.
+
+    own_keys: its columns that DuckDB's constraints keep unique together. taken: the names of DuckDB's constraints.
+    """
     for clause in clauses:
-        key = _resolved(gateway, table, own_keys, clause)
+        key = _resolved(gateway, table, own_keys, clause, taken)
         table = replace(table, foreign_keys=(*table.foreign_keys, key))
     return table
 
 
-def check_rows(
-    gateway: Gateway, connection: duck.Connection, table: Table, keys: Iterable[ForeignKey]
-) -> None:
-    """Raise IntegrityError if a row of the table does not keep one of these keys.
-
-    connection: one that sees the rows.
-    """
-    for key in keys:
-        parent = table if key.parent_key == table.key else gateway.catalog.tables[key.parent_key]
-        KeyCheck(table, key, parent, comes=True, goes=False, only_new=False).run(connection)
+def check_types(child: Table, key: ForeignKey, parent: Table, position: int | None = None) -> None:
+    """Raise ProgrammingError unless the columns at the two ends of a key can be compared."""
+    for name, theirs in zip(key.columns, key.parent_columns, strict=True):
+        own, other = _column(child, name, position), _column(parent, theirs, position)
+        if own.type != other.type and not (_is_number(own) and _is_number(other)):
+            raise ProgrammingError(
+                f'foreign key constraint "{key.name}" cannot be implemented',
+                sqlstate="42804",
+                detail=f'Key columns "{own.name}" and "{other.name}" are of incompatible types: {own.type} and'
+                f" {other.type}.",
+                position=position,
+            )
 
 
 def without_keys_to(catalog: Catalog, gone: Iterable[Table]) -> Catalog:
@@ -74,7 +81,7 @@ def with_table_renamed(catalog: Catalog, old: Table, new: Table) -> Catalog:
 
 
 def with_column_renamed(catalog: Catalog, table: Table, before: str, after: str) -> Catalog:
-    """The catalog in which foreign keys know a column of a table by its new name."""
+    """The catalog in which keys know a column of a table by its new name."""
 
     def of(names: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(after if name.lower() == before.lower() else name for name in names)
@@ -82,6 +89,8 @@ def with_column_renamed(catalog: Catalog, table: Table, before: str, after: str)
     def parent_renamed(key: ForeignKey) -> ForeignKey:
         return replace(key, parent_columns=of(key.parent_columns)) if key.parent_key == table.key else key
 
+    unique = tuple(with_renamed(key, before, after) for key in table.unique_keys)
+    catalog = catalog.with_table(replace(table, unique_keys=unique, primary_key=of(table.primary_key)))
     return _with_each_key(
         catalog, parent_renamed, lambda key: parent_renamed(replace(key, columns=of(key.columns))), table
     )
@@ -102,7 +111,11 @@ def _with_each_key(
 
 
 def _resolved(
-    gateway: Gateway, table: Table, own_keys: Iterable[Sequence[str]], clause: ForeignKeyClause
+    gateway: Gateway,
+    table: Table,
+    own_keys: Sequence[Sequence[str]],
+    clause: ForeignKeyClause,
+    taken: Collection[str],
 ) -> ForeignKey:
     """What a clause means. Raises errors.Error."""
     schema, name = gateway.schema_and_name(
@@ -110,12 +123,16 @@ def _resolved(
     )
     is_itself = (schema.lower(), name.lower()) == table.key
     parent = table if is_itself else gateway.catalog.table(schema, name)
+    if parent is None and (schema.lower(), name.lower()) in gateway.catalog.grouped:
+        raise NotSupportedError(
+            f'a foreign key cannot refer to "{name}", which is over groups',
+            hint="Make both tables ON ALL NODES, or leave the foreign key out.",
+            position=clause.position,
+        )
     if parent is None:
         raise ProgrammingError(
             f'Table with name "{name}" does not exist!', sqlstate="42P01", position=clause.position
         )
-    if not parent.is_reference:
-        raise across_files(table.name, parent, clause.position)
     named = clause.parent_columns or parent.primary_key
     if not named:
         raise ProgrammingError(
@@ -123,15 +140,18 @@ def _resolved(
             sqlstate="42704",
             position=clause.position,
         )
-    columns = [_column(table, column, clause) for column in clause.columns]
-    theirs = [_column(parent, column, clause) for column in named]
+    columns = [_column(table, column, clause.position) for column in clause.columns]
+    theirs = [_column(parent, column, clause.position) for column in named]
     if len(columns) != len(theirs):
         raise ProgrammingError(
             "number of referencing and referenced columns for foreign key disagree",
             sqlstate="42830",
             position=clause.position,
         )
-    unique = own_keys if is_itself else unique_keys(gateway.instance, parent)
+    unique = [*own_keys] if is_itself else []
+    if parent.state is TableState.READY:
+        unique += unique_keys(gateway.instance, parent)
+    unique += [key.columns for key in parent.unique_keys if key.is_plain]
     if {column.name.lower() for column in theirs} not in [{name.lower() for name in key} for key in unique]:
         raise ProgrammingError(
             f'there is no unique constraint matching given keys for referenced table "{parent.name}"',
@@ -139,20 +159,10 @@ def _resolved(
             hint="Refer to its primary key, or to columns that are UNIQUE together.",
             position=clause.position,
         )
-    _check_actions(clause)
-    constraint = _name(table, clause)
-    for own, other in zip(columns, theirs, strict=True):
-        if own.type != other.type and not (_is_number(own) and _is_number(other)):
-            raise ProgrammingError(
-                f'foreign key constraint "{constraint}" cannot be implemented',
-                sqlstate="42804",
-                detail=f'Key columns "{own.name}" and "{other.name}" are of incompatible types: {own.type} and'
-                f" {other.type}.",
-                position=clause.position,
-            )
-    return ForeignKey(
-        constraint,
-        tuple(column.name for column in columns),
+    names = tuple(column.name for column in columns)
+    key = ForeignKey(
+        free_name(table, clause.name, default_name(table.name, "FOREIGN KEY", names), taken),
+        names,
         (parent.schema, parent.name),
         tuple(column.name for column in theirs),
         deferrable=clause.deferrable,
@@ -160,46 +170,17 @@ def _resolved(
         on_delete=clause.on_delete,
         on_update=clause.on_update,
     )
+    check_types(table, key, parent, clause.position)
+    return key
 
 
-def _check_actions(clause: ForeignKeyClause) -> None:
-    """Raise NotSupportedError for what cannot be done with rows that have lost the one to which they refer."""
-    acts = {clause.on_delete, clause.on_update} & {"CASCADE", "SET NULL"}
-    if "SET DEFAULT" in (clause.on_delete, clause.on_update):
-        raise NotSupportedError(
-            "a foreign key cannot SET DEFAULT",
-            hint="SET NULL works, and so does an UPDATE of the rows before.",
-            position=clause.position,
-        )
-    if acts and clause.deferrable:
-        raise NotSupportedError(
-            f"a DEFERRABLE foreign key cannot {acts.pop()}",
-            hint="Leave one of the two out.",
-            position=clause.position,
-        )
-
-
-def _name(table: Table, clause: ForeignKeyClause) -> str:
-    """The name that is given or, as in PostgreSQL, made of the columns. Raises ProgrammingError."""
-    taken = {key.name.lower() for key in table.foreign_keys}
-    if clause.name is not None:
-        if clause.name.lower() in taken:
-            raise ProgrammingError(
-                f'constraint "{clause.name}" for relation "{table.name}" already exists', sqlstate="42710"
-            )
-        return clause.name
-    name = "_".join([table.name, *clause.columns, "fkey"])
-    numbered = (f"{name}{number or ''}" for number in range(len(taken) + 1))
-    return next(one for one in numbered if one.lower() not in taken)
-
-
-def _column(table: Table, name: str, clause: ForeignKeyClause) -> Column:
+def _column(table: Table, name: str, position: int | None) -> Column:
     found = next((column for column in table.columns if column.name.lower() == name.lower()), None)
     if found is None:
         raise ProgrammingError(
             f'column "{name}" referenced in foreign key constraint does not exist',
             sqlstate="42703",
-            position=clause.position,
+            position=position,
         )
     return found
 

@@ -8,32 +8,25 @@ from itertools import pairwise
 from typing import Any
 
 from ...catalog.definition import Shape, strategy_for
-from ...catalog.model import REFERENCE_SHARD
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed, at_position, execute, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.names import full_type_names
 from ...sharding import Strategy
-from ...shards.names import schema_on, table_on
-from ...shards.shapes import read_shape, shape_on
+from ...shards.shapes import read_shape
 from ...shards.states import pattern_of
 from ...sql.clauses import CreateTable
 from ...sql.collations import collations_in
-from ...sql.constraints import items_of
+from ...sql.constraints import cut_foreign_keys, items_of
 from ...sql.lexer import matching_parenthesis, significant
-from ...sql.sequences import on_shards
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier
 from ..changing.unsteady import unsteady_call
-from .foreign_keys import parents_of
 
 _SCRATCH = "__duckraft_scratch"
 
 
-def shape_of(
-    gateway: Gateway, connections: SessionConnections, create: CreateTable, parameters: Parameters
-) -> Shape:
+def shape_of(connections: SessionConnections, create: CreateTable, parameters: Parameters) -> Shape:
     """The columns and keys of the new table, found by letting DuckDB make it, empty, where nobody sees it.
 
     Raises ProgrammingError or NotSupportedError.
@@ -41,9 +34,7 @@ def shape_of(
     connection = connections.gateway
     _check_draws(create)
     _check_steady(create)
-    if any(lexeme.upper == "REFERENCES" for lexeme in significant(create.columns_sql)):
-        return _shape_on_shard(gateway, connections, create)
-    columns = (create.columns_sql, create.columns_start)
+    columns = (cut_foreign_keys(create.columns_sql, blanks=True)[0], create.columns_start)
     pieces: tuple[tuple[str, int | None], ...]
     if create.query is not None:
         query = (create.query, create.query_start)
@@ -86,25 +77,6 @@ def _collations(connection: duck.Connection) -> tuple[tuple[str, str], ...]:
         [_SCRATCH],
     )
     return collations_in(text)
-
-
-def _shape_on_shard(gateway: Gateway, connections: SessionConnections, create: CreateTable) -> Shape:
-    """The same for a table with foreign keys: it is made, and not committed, on a shard that has those it refers to."""
-    parents = parents_of(gateway, create)
-    gateway.shard_files.ensure([])
-    home = parents[0].placements[0] if parents else REFERENCE_SHARD
-    connection = connections.shard(home)
-    schema, name = gateway.schema_and_name(create.name)
-    columns = full_type_names(gateway, on_shards(create.columns_sql))
-    text = (columns, create.columns_start if columns == create.columns_sql else None)
-    duck.execute(connection, "BEGIN")
-    try:
-        duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {schema_on(home, schema)}")
-        duck.execute(connection, f"DROP TABLE IF EXISTS {table_on(home, schema, name)}")
-        execute(connection, Composed(((f"CREATE TABLE {table_on(home, schema, name)} ", None), text)))
-        return shape_on(connection, home, schema, name)
-    finally:
-        duck.clean_up(connection, "ROLLBACK")
 
 
 def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTable, shape: Shape) -> Strategy:

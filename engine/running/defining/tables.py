@@ -13,13 +13,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import zip_longest
 
 from ...admin.clustered import cluster_of
 from ...catalog.definition import Shape, placements_for
 from ...catalog.model import Catalog, GroupedTable, Table, TableState
 from ...catalog.model import Sequence as SequenceOfCatalog
-from ...errors import Error, NotSupportedError, ProgrammingError
+from ...errors import Error, ProgrammingError
 from ...gateway.composed import numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -31,7 +32,7 @@ from ...shards.definitions import is_on
 from ...shards.names import schema_on, shard_table, table_on
 from ...shards.states import create_like
 from ...sql.clauses import CreateTable, ShardClause, parse_create_table
-from ...sql.constraints import ForeignKeyClause, constraint_names
+from ...sql.constraints import constraint_names, without_timing, without_unique_keys
 from ...sql.declared_types import as_duckdb
 from ...sql.fingerprint import number_parameters
 from ...sql.sequences import on_shards
@@ -42,11 +43,12 @@ from ..changing.job import Load
 from ..changing.load import load
 from .constraint_names import some_names
 from .declaring import copied_columns, with_declared
-from .foreign_keys import check_foreign_keys, check_is_not_parent
+from .foreign_keys import check_is_not_parent
 from .kept_keys import with_keys, without_keys, without_keys_to
 from .over_groups import given_up, is_wanted
 from .replicating import checked_mode
 from .shape import column_list, shape_of, strategy_of
+from .unique_keys import is_kept, stays_on_shard, with_constraints
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,30 +81,30 @@ def create_table(
             cluster_of(gateway)  # Without one there are none.
         if connections.prefers_reference and create.clause.is_silent:
             create = replace(create, clause=replace(create.clause, kind="reference"))
-        clauses: list[ForeignKeyClause] = []
-        if create.clause.kind == "reference" and create.query is None:
-            create, clauses = without_keys(create)
         schema, name = gateway.schema_and_name(create.name)
         existing = gateway.catalog.table(schema, name)
         if not is_wanted(gateway, create):
             return created(None)
         if existing is not None:
             check_is_not_parent(gateway, [existing])
-        shape = shape_of(gateway, connections, create, parameters)
+        create, clauses = without_keys(create)
+        written = create.columns_sql
+        create = replace(create, columns_sql=without_timing(written))
+        shape = shape_of(connections, create, parameters)
         shape = replace(
             shape, columns=with_declared(shape.columns, copied_columns(gateway, create.query), declared)
         )
-        strategy = strategy_of(gateway, connections.gateway, create, shape)
+        strategy = strategy_of(gateway, connections.gateway, create, replace(shape, keys=()))
         replication = checked_mode(gateway, create.clause.replication, create.clause.position)
         table = _new_table(gateway, create, shape, strategy, replication)
-        table = replace(table, constraint_names=some_names(constraint_names(create.columns_sql)))
-        check_foreign_keys(gateway, table, shape, create.clause.position)
-        table = with_keys(gateway, table, shape.keys, clauses)
-        if existing is not None and (shape.foreign_keys or clauses):
-            raise NotSupportedError(
-                "CREATE OR REPLACE cannot make a table with a foreign key",
-                hint=f"DROP TABLE {quote_identifier(name)} first, then CREATE it.",
-            )
+        columns_sql, unique = without_unique_keys(written, partial(is_kept, table))
+        if unique:
+            create = replace(create, columns_sql=without_timing(columns_sql))
+        names = constraint_names(create.columns_sql)
+        table = with_constraints(gateway, replace(table, constraint_names=some_names(names)), unique, names)
+        deferrable = [set(key.columns) for key in table.unique_keys if key.deferrable]
+        own_keys = [key for key in shape.keys if stays_on_shard(table, key) and set(key) not in deferrable]
+        table = with_keys(gateway, table, own_keys, clauses, names)
         gateway.shard_files.ensure(table.placements)
         creation = _Creation(
             gateway, connections, create, parameters, collations=shape.collations, pattern=shape.pattern
@@ -123,12 +125,17 @@ def rebuild_table(
     """
     name = ".".join(map(quote_identifier, (HOME, existing.schema, existing.name)))
     create = parse_create_table(f"CREATE OR REPLACE TABLE {name} {columns_sql} {clause}")
-    shape = shape_of(gateway, connections, create, None)
+    shape = shape_of(connections, create, None)
     shape = replace(shape, columns=with_declared(shape.columns, existing.columns))
     strategy = strategy_of(gateway, connections.gateway, create, shape)
     table = _new_table(gateway, create, shape, strategy, existing.replication)
     names = zip_longest(existing.constraint_names, constraint_names(columns_sql), fillvalue="")
-    table = replace(table, constraint_names=some_names(old or new for old, new in names))
+    table = replace(
+        table,
+        constraint_names=some_names(old or new for old, new in names),
+        foreign_keys=existing.foreign_keys,
+        unique_keys=existing.unique_keys,
+    )
     gateway.shard_files.ensure(table.placements)
     filled = replace(create, query=f"SELECT * FROM {name}")
     _replace(_Creation(gateway, connections, filled, None, keeps_columns=True), existing, table)
@@ -139,10 +146,8 @@ def _new_table(
 ) -> Table:
     """A table as it enters the catalog, placed beside those that it is to be co-located with."""
     schema, name = gateway.schema_and_name(create.name)
-    partners = [gateway.catalog.table(schema, key.parent) for key in shape.foreign_keys]
-    if create.clause.colocate_with is not None:
-        partners.insert(0, gateway.find_table(create.clause.colocate_with))
-    beside = [partner for partner in partners if partner is not None]
+    partner = None if create.clause.colocate_with is None else gateway.find_table(create.clause.colocate_with)
+    beside = [] if partner is None else [partner]
     # A table of this name that was dropped may have left its shadow.
     shadows = (table for shadow in gateway.catalog.resharding.shadows for table in shadow.tables)
     left = (table.placements for table in shadows if table.key == (schema.lower(), name.lower()))

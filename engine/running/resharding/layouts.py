@@ -51,13 +51,23 @@ def together(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
 
 
 def check_unlinked(gateway: Gateway, layout: Layout) -> None:
-    """Raise NotSupportedError if a foreign key links its tables to others, or is one that duckraft keeps."""
-    for table in () if layout.groups else layout.tables:
-        if table.foreign_keys or keys_to(gateway.catalog, table):
-            raise held_by_key(table, "links it to a reference table")
+    """Raise NotSupportedError if a foreign key links its tables to others, and DuckDB keeps it."""
     others = together(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
     if others:
         raise held_by_key(layout.tables[0], f'links it to "{others[0].name}", which is newer than the task')
+
+
+def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
+    """Raise NotSupportedError if tables would leave keys behind that duckraft keeps: groups cannot keep them."""
+    for one in wanted.tables if wanted.groups or wanted.is_bare else ():
+        table = gateway.catalog.table(*one.key)
+        if table is not None and (table.foreign_keys or keys_to(gateway.catalog, table)):
+            raise held_by_key(table, "needs it among the tables of all nodes")
+        if table is not None and table.unique_keys:
+            raise NotSupportedError(
+                f'"{table.name}" cannot get that place: no group could keep "{table.unique_keys[0].name}" unique',
+                hint="Drop the unique key first.",
+            )
 
 
 def check_triggers(gateway: Gateway, wanted: Layout) -> None:

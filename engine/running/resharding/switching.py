@@ -37,6 +37,7 @@ def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
         return
     source = layouts.layout_of(catalog, task.names)
     layouts.check_unlinked(sites.context.gateway, source)
+    layouts.check_kept_keys(sites.context.gateway, plan.target)
     layouts.check_triggers(sites.context.gateway, plan.target)
     is_changing = any(catalog.grouped[name].change for name in task.names if source.groups)
     if is_changing or not layouts.is_same(plan.source, source):

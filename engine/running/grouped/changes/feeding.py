@@ -58,7 +58,7 @@ def _collated(
     if all(column.type != "VARCHAR" for column in columns):
         return source
     made = parse_create_table(number_parameters(statement.text))
-    shape = shape_of(context.gateway, context.connections, made, parameters)
+    shape = shape_of(context.connections, made, parameters)
     collations = dict(shape.collations)
     replaced = [
         f"{quote_identifier(given.name)} COLLATE {collations[new.name]} AS {quote_identifier(given.name)}"

@@ -9,12 +9,13 @@ from ....catalog.definition import Shape, check_keys
 from ....catalog.model import GroupedTable
 from ....shards.definitions import default_name
 from ....sql.classify import StatementKind
-from ....sql.constraints import indexed_columns, is_of_table, items_of, unique_in
+from ....sql.constraints import foreign_keys_in, indexed_columns, is_of_table, items_of, unique_in
 from ....sql.lexer import Lexeme, significant
 from ....sql.names import name_at, object_name
 from ....sql.statement import Statement
 from ....types import quote_identifier
 from ...defining.added_unique import item_added
+from ...defining.foreign_keys import check_within_group
 from ..changes.changing import check_steady
 
 
@@ -29,6 +30,8 @@ def check(one: GroupedTable, statement: Statement) -> None:
         keys = tuple(key for key in (_unique_key(item),) if key)
         if table.is_reference:
             check_steady(statement.text)
+        else:
+            check_within_group(table, list(foreign_keys_in(item)))
     check_keys(Shape((), (), keys), table.strategy, None)
 
 

@@ -36,7 +36,8 @@ from ....types import Parameters, quote_identifier
 from ...changing.unsteady import unsteady_call
 from ...context import Context
 from ...defining.definitions import define
-from ...defining.foreign_keys import check_is_not_parent
+from ...defining.foreign_keys import check_is_not_parent, check_within_group
+from ...defining.kept_keys import without_keys
 from ...defining.over_groups import aside_name, given_up, is_wanted
 from ...defining.shape import column_list, shape_of, strategy_of
 from ...defining.tables import created
@@ -123,7 +124,7 @@ def _create(context: Context, made: CreateTable, parameters: Parameters, *, is_p
     schema, name = gateway.schema_and_name(made.name)
     if (here := gateway.catalog.table(schema, name)) is not None:
         check_is_not_parent(gateway, [here])
-    shape = shape_of(gateway, context.connections, made, parameters)
+    shape = shape_of(context.connections, made, parameters)
     shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
     made = replace(made, clause=replace(made.clause, shards=_count(made, has_key=bool(shape.primary_key))))
     strategy = strategy_of(gateway, context.connections.gateway, made, shape)
@@ -146,6 +147,7 @@ def _create(context: Context, made: CreateTable, parameters: Parameters, *, is_p
         gateway.catalog.version + 1,
         is_pinned=is_pinned,
     )
+    check_within_group(table, without_keys(made)[1])
     places = groups
     if strategy.kind != "reference":
         beside = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None

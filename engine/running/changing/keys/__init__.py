@@ -1,0 +1,1 @@
+"""What changes of rows do for the keys that duckraft keeps."""
