@@ -18,7 +18,7 @@ from ...gateway.keys.checks import check_unique
 from ...gateway.keys.finder import Finder
 from ...gateway.keys.kept import unique_of
 from ...results.result import Result
-from ...shards.definitions import homes_of_index, indexes_of, keys_of, table_of_index
+from ...shards.definitions import homes_of_index, indexes_of, keys_of
 from ...shards.names import shard_table
 from ...sql.constraints import blanked, index_clause, indexed_columns
 from ...sql.lexer import significant
@@ -107,9 +107,13 @@ def drop_unique_index(gateway: Gateway, connections: SessionConnections, table: 
 def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) -> Catalog:
     """The catalog without the unique key that an index is, if it is one. Raises ProgrammingError if that is needed."""
     catalog = gateway.catalog
-    table = table_of_index(gateway.instance, catalog, name)
-    columns = None if table is None else _unique_columns(gateway, table, name[1])
-    if table is None or columns is None:
+    parents = {key.parent_key for table in catalog.ready_tables() for key in table.foreign_keys}
+    for table in catalog.ready_tables():
+        if table.key[0] == name[0].lower() and (table.unique_keys or table.key in parents):
+            columns = _unique_columns(gateway, table, name[1])
+            if columns is not None:
+                break
+    else:
         return catalog
     left = tuple(key for key in table.unique_keys if key.name.lower() != name[1].lower())
     catalog = catalog.with_table(replace(table, unique_keys=left))
