@@ -91,6 +91,7 @@ def _run(
 ) -> Result:
     """Run a change in the transaction that is open, which keeps the definitions. It fires nothing."""
     from . import dml
+    from .keys.keeping import keeping
     from .targets import WriteTargets
     from .whole import exactly, wants_exact
 
@@ -106,10 +107,13 @@ def _run(
         context.connections.transactions.lock(targets)
         table = targets[0].table if targets else None
         exact = context.connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
-        with changing_own(context):
-            worded = statement.in_words(numbered(context.gateway, context.connections, sql))
-            result = dml.run(context.gateway, context.connections, worded, parameters, targets, old_rows)
-        context.connections.transactions.keys.check(check for target in targets for check in target.checks)
+
+        def run() -> Result:
+            with changing_own(context):
+                worded = statement.in_words(numbered(context.gateway, context.connections, sql))
+                return dml.run(context.gateway, context.connections, worded, parameters, targets, old_rows)
+
+        result = keeping(context, targets, run, change)
         return result if exact is None or wants is not None else exactly(result)
 
 
