@@ -215,9 +215,7 @@ def _set_session(context: Context, modes: Modes) -> Result:
 def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool) -> Result:
     """SET CONSTRAINTS, which outside of a transaction has nothing to be about."""
     known = {
-        key.name.lower(): key
-        for table in context.gateway.catalog.ready_tables()
-        for key in table.foreign_keys
+        key.name.lower(): key for table in context.gateway.catalog.ready_tables() for key in table.kept_keys
     }
     for name in names:
         if name not in known:
@@ -226,7 +224,7 @@ def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool
             raise ProgrammingError(
                 f'constraint "{name}" is not deferrable',
                 sqlstate="42809",
-                hint="Make the foreign key DEFERRABLE.",
+                hint="Make it DEFERRABLE.",
             )
     transactions = context.connections.transactions
     if transactions.explicit is not None:

@@ -200,31 +200,6 @@ class Transactions:
             transaction.modes.add(table.replication)
         return True
 
-    def lock_keys(
-        self,
-        transaction: Transaction,
-        parent: Table,
-        child: Table,
-        *,
-        shared: bool,
-        timeout_s: float | None = None,
-    ) -> None:
-        """Lock what rows of `child` may refer to in `parent`, to the end of the transaction.
-
-        shared: by who adds such rows; others take away what they refer to. Raises errors.Error as `lock` does.
-        """
-        keys = keys_of(parent)
-        self.locks.acquire(
-            transaction.id, keys, Mode.SHARED if shared else Mode.EXCLUSIVE, timeout_s=timeout_s
-        )
-        if transaction.snapshot is not None:
-            # Keys may be gone that this transaction still sees, and rows be there that it does not see yet.
-            places = [keys] if shared else [rows_of(child, number) for number in child.homes]
-            if any(self.snapshots.is_stale(transaction.snapshot, place, None) for place in places):
-                raise _not_seen(parent if shared else child)
-        if not shared:
-            transaction.locked.append((keys, None))
-
     def unlock(
         self, transaction: Transaction, table: Table, shard: int, key: Hashable | None, *, shared: bool
     ) -> None:
@@ -384,11 +359,6 @@ def _not_seen(table: Table) -> SerializationError:
         f'rows of "{table.name}" were changed by a transaction that this one does not see',
         hint="Run the transaction again from its beginning.",
     )
-
-
-def keys_of(table: Table) -> Resource:
-    """The resource that stands for what rows of other tables may refer to in this one."""
-    return ("keys", *table.key)
 
 
 def rows_of(table: Table, shard: int) -> Resource:

@@ -238,12 +238,6 @@ class SessionTransactions:
         targets = list(targets)
         if targets:
             self.snapshots.let_go()
-        # Before rows, so that who waits for the keys of a table does not keep others from its rows.
-        checks = [check for target in targets for check in target.checks]
-        for check in sorted(checks, key=lambda one: (one.parent.key, not one.goes)):
-            self.shared.lock_keys(
-                transaction, check.parent, check.child, shared=not check.goes, timeout_s=self.lock_timeout_s
-            )
         # In one order, whichever is changed: tables that a foreign key links would wait for each other.
         for target in sorted(targets, key=lambda one: one.table.key):
             places = [(number, None) for number in target.shards] if target.keys is None else target.keys
