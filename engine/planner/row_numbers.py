@@ -42,8 +42,8 @@ def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered) -> str:
     if analysis is None or not refs:
         return text
     edits = [(ref.start, ref.end, _subquery(ref, numbered)) for ref in refs]
-    for scope in {id(ref.scope): ref.scope for ref in refs}.values():
-        edits += _hiding(Reader(text), scope, [ref for ref in refs if ref.scope is scope])
+    for scope in {id(_scope(ref)): _scope(ref) for ref in refs}.values():
+        edits += _hiding(Reader(text), scope, [ref for ref in refs if _scope(ref) is scope])
     for start, end, words in sorted(edits, reverse=True):
         text = text[:start] + words + text[end:]
     return text
@@ -61,7 +61,9 @@ def _numbered_refs(analysis: Analysis) -> list[TableRef]:
         around: exp.Expr | None = name.parent
         refs: list[TableRef] = []
         while around is not None and not refs:
-            refs = [ref for ref in analysis.refs_of(around) if qualifier in ("", ref.name.lower())]
+            refs = [
+                ref for ref in analysis.refs if _scope(ref) is around and qualifier in ("", ref.name.lower())
+            ]
             around = around.parent
         found |= dict.fromkeys(refs)
     return [
@@ -69,6 +71,11 @@ def _numbered_refs(analysis: Analysis) -> list[TableRef]:
         for ref in found
         if ref.node is not target and all(column.name.lower() != "rowid" for column in ref.table.columns)
     ]
+
+
+def _scope(ref: TableRef) -> exp.Expr:
+    """The statement in which the columns of a table are seen, whatever parentheses its joins stand in."""
+    return ref.node.find_ancestor(exp.Select, exp.Update, exp.Delete, exp.Merge) or ref.scope
 
 
 def _subquery(ref: TableRef, numbered: Numbered) -> str:

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from ..types import quote_identifier
 from .names import name_at
 from .reader import Reader
+from .within import common_names, with_common
 
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
 
@@ -31,6 +33,16 @@ class TriggerParts:
     for_each_row: bool
     body: str
     body_start: int
+
+    def body_over(self, old: str, new: str) -> str:
+        """The body with its transition tables as these queries, unless its own WITH takes their names."""
+        own = common_names(self.body)
+        tables = [
+            f"{quote_identifier(name)} AS ({query})"
+            for name, query in ((self.old_table, old), (self.new_table, new))
+            if name and name.lower() not in own
+        ]
+        return with_common(", ".join(tables), self.body)
 
 
 def trigger_and_table(text: str) -> tuple[str, tuple[str, ...]] | None:

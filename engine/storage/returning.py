@@ -87,7 +87,8 @@ def run_returning(
         relation = duck.cast_columns(relation, types, sql)
     if isinstance(wants, Texts):
         return columns, duck.guarded(relation.fetchall, sql)
-    table = duck.guarded(duck.open_export(connection, relation, _BATCH_ROWS, sql).read_all, sql)
+    reader = duck.open_export(connection, relation, _BATCH_ROWS, sql, is_exact=wants is as_arrow)
+    table = duck.guarded(reader.read_all, sql)
     return columns, Kept(table).rows(has_mark=columns[-1].type == "UBIGINT")
 
 

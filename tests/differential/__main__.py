@@ -49,7 +49,13 @@ from .stepping import comparing
     help="Hunt with scripts of this theme, and compare all rows and definitions after each step.",
 )
 def main(
-    seconds: float, seed: int, count: int, workers: int, corpus: bool, in_transaction: bool, scripts: str | None
+    seconds: float,
+    seed: int,
+    count: int,
+    workers: int,
+    corpus: bool,
+    in_transaction: bool,
+    scripts: str | None,
 ) -> None:
     """Compare duckraft with one plain DuckDB."""
     if corpus:
@@ -64,7 +70,9 @@ def main(
     raise SystemExit(1 if tally.wrong or tally.undefined else 0)
 
 
-def run_seeds(seconds: float, seed: int, workers: int, run: Callable[[int], tuple[Tally, list[str]]]) -> Tally:
+def run_seeds(
+    seconds: float, seed: int, workers: int, run: Callable[[int], tuple[Tally, list[str]]]
+) -> Tally:
     """Hunt seed after seed until the time is over; what is found is printed at once."""
     begun = time.monotonic()
     total, seeds = Tally(), 0

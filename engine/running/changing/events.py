@@ -85,6 +85,10 @@ class Event:
         # A subquery, which has no rowid that could be taken for that of the rows.
         return f"SELECT {self.returning}\nFROM (SELECT * FROM {rows}) AS {quote_identifier(self.alias)}"
 
+    def judged(self, rows: str) -> str:
+        """A change of that table, of which DuckDB refuses what it takes in a query but not behind RETURNING."""
+        return f"DELETE FROM {rows} AS {quote_identifier(self.alias)} RETURNING {self.returning}"
+
     def check(self, chain: Sequence[Trigger]) -> None:
         """Raise NotSupportedError for what DuckDB refuses. chain: the triggers that have led to it."""
         if any(one.table[1:] == self.table.key for one in chain):

@@ -14,17 +14,17 @@ from dataclasses import dataclass, replace
 
 from ...catalog.triggers import Trigger
 from ...errors import Error, NotSupportedError, ProgrammingError
-from ...gateway.composed import at_position
+from ...gateway.composed import Composed, at_position, check
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.parameters import check_parameters, parameters_in
 from ...sql.statement import Statement
-from ...sql.within import changes_within, common_names, with_common
+from ...sql.within import changes_within, with_common
 from ...storage import duck
 from ...storage.returning import WantsExact, run_returning
-from ...types import Parameters, quote_identifier
+from ...types import Parameters
 from ..context import Context
 from ..permitting.triggers import check_may_fire
 from ..reading.own_rows import changing_own
@@ -145,6 +145,9 @@ class _Steps:
         context, head = self.context, event.head
         rows = empty_like(context, self.stack, event.table)
         old = empty_like(context, self.stack, event.table) if event.passes_old_rows else ""
+        if event.returning is not None:
+            with at_position(None):
+                check(context.connections.gateway, Composed(((event.judged(rows), None),)), parameters)
         if event.tag == "COPY":
             query, insert = as_insert(context.gateway, context.connections, head, parameters, "") or ("", "")
             head = insert + query
@@ -183,10 +186,4 @@ class _Steps:
         parts = trigger.parts
         if parts.for_each_row:
             return for_all_rows(self.context.gateway, trigger, new)
-        own = common_names(parts.body)
-        tables = [
-            f"{quote_identifier(name)} AS (SELECT * FROM {rows})"
-            for name, rows in ((parts.old_table, old), (parts.new_table, new))
-            if name and name.lower() not in own
-        ]
-        return with_common(", ".join(tables), parts.body)
+        return parts.body_over(f"SELECT * FROM {old}", f"SELECT * FROM {new}")

@@ -15,7 +15,6 @@ from ...catalog.triggers import TRIGGER, Trigger, kept_name
 from ...errors import NotSupportedError, ProgrammingError
 from ...sql.change import parse_change
 from ...sql.classify import StatementKind
-from ...sql.names import folded
 from ...sql.statement import Statement
 from ...sql.triggers import TriggerParts, parse_trigger, trigger_and_table
 from ...storage import duck
@@ -83,13 +82,9 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
 
 def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
     """What a body uses besides the rows of the change that fires it."""
-    merged = parse_change(parts.body) if Statement(parts.body).kind is StatementKind.MERGE else None
-    names = [name for name in (parts.old_table, parts.new_table) if name]
-    uses = uses_of_change(connection, parts.body) if merged is None else uses_of_merge(connection, merged)
-    passed = {(folded(name),) for name in names}
-    written = {*uses.inserts, *uses.updates, *uses.deletes}  # Such a name means the table, not the rows.
-    uses.reads = {name for name in uses.reads if name in written or tuple(map(folded, name)) not in passed}
-    return uses
+    body = parts.body_over("SELECT 1", "SELECT 1")
+    merged = parse_change(body) if Statement(body).kind is StatementKind.MERGE else None
+    return uses_of_change(connection, body) if merged is None else uses_of_merge(connection, merged)
 
 
 def _check_hides_nothing(context: Context, trigger: Trigger) -> None:

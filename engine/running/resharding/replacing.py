@@ -11,7 +11,9 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from ...access.roles import RELATION
 from ...catalog.resharding import UNDECIDED
+from ...catalog.triggers import triggers_of
 from ...errors import Error, LockTimeoutError, Notice, QueryCanceledError
 from ...sql.clauses import CreateTable, parse_create_table
 from ...sql.lexer import significant
@@ -37,7 +39,7 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
     if context.connections.transactions.explicit is not None or context.temporaries or statement.is_temporary:
         return None
     create = parse_create_table(sql)
-    if not _copies_itself(context, create):
+    if not _copies_itself(context, create) or _concerns_triggers(context, create):
         return None
     name = ".".join(map(quote_identifier, create.name))
     clauses = sql[create.clause.position - 1 : create.query_start]
@@ -73,6 +75,13 @@ def _copies_itself(context: Context, create: CreateTable) -> bool:
         gateway.find_table(name) or gateway.find_grouped(name) for name in (found[0], create.name)
     )
     return source is not None and source is target
+
+
+def _concerns_triggers(context: Context, create: CreateTable) -> bool:
+    """Whether one is on the table, and goes with it, or needs it as it is."""
+    schema, name = context.gateway.schema_and_name(create.name)
+    table = (RELATION, schema.lower(), name.lower())
+    return any(table in (one.table, *one.definition.needs) for one in triggers_of(context.gateway.catalog))
 
 
 def _rows_of(context: Context, task: int) -> int:

@@ -71,7 +71,9 @@ class Pair:
         if expected is None:
             return None
         self.tally += Tally(statements=1, failed=int(isinstance(expected, Failure)))
-        gives_rows = step.sql.startswith("SELECT") or "RETURNING id, b" in step.sql or _is_query_with(step.sql)
+        gives_rows = (
+            step.sql.startswith("SELECT") or "RETURNING id, b" in step.sql or _is_query_with(step.sql)
+        )
         found = self._compare(str(step), expected if gives_rows or isinstance(expected, Failure) else DONE)
         if found is not None or self.reference.has_failed:
             return found
@@ -94,7 +96,7 @@ class Pair:
 
     def _crash(self) -> str | None:
         before = self._path()
-        if before is None or self.reference.savepoints is not None:
+        if before is None or self.reference.savepoints is not None or self.reference.has_broken_views():
             return None
         self._crashes += 1
         shutil.copytree(before, before.with_name(str(self._crashes)))
@@ -135,7 +137,9 @@ def hunt(seed: int, *, themes: Sequence[str] = tuple(THEMES), steps: int = STEPS
             other = _first_difference(again, iter(some))
         return other if other is not None and _kind(other) == _kind(found) else None
 
-    must_look = looks_always and attempt(script, looks_always=False) is None  # Looking takes most of the time.
+    must_look = (
+        looks_always and attempt(script, looks_always=False) is None
+    )  # Looking takes most of the time.
     script, found = shrink(script, found, partial(attempt, looks_always=must_look))
     listed = "".join(f"\n    {step};" for step in script)
     return tally + Tally(wrong=1), [f"{theme}, seed {seed}: {found}\n  script:{listed}"]
@@ -151,7 +155,9 @@ def _kind(found: str) -> tuple[bool, bool]:
     return "reference: error" in found, "duckraft:  error" in found or "duckraft:  crash" in found
 
 
-def shrink(script: list[Step], found: str, attempt: Callable[[list[Step]], str | None]) -> tuple[list[Step], str]:
+def shrink(
+    script: list[Step], found: str, attempt: Callable[[list[Step]], str | None]
+) -> tuple[list[Step], str]:
     """A shorter script that still differs, and how. attempt: tells that of one."""
     size, tries = max(len(script) // 2, 1), 0
     while size and tries < _MOST_TRIES:

@@ -30,7 +30,9 @@ class DefinitionMaker(Maker):
     def _create(self) -> Step:
         choice = self.random.choice
         free = [name for name in _TABLES if name not in self.tables]
-        name, verb = (choice(free), "CREATE") if free and self.chance(0.8) else (choice(_TABLES), "CREATE OR REPLACE")
+        name, verb = (
+            (choice(free), "CREATE") if free and self.chance(0.8) else (choice(_TABLES), "CREATE OR REPLACE")
+        )
         if self.tables and self.chance(0.15):
             source = choice(sorted(self.tables))
             return Step(f"{verb} TABLE {name} AS SELECT id, a, b FROM {source} WHERE {self._condition()}")
@@ -46,7 +48,8 @@ class DefinitionMaker(Maker):
         choice = self.random.choice
         other = choice(sorted(self.tables))
         rows = ", ".join(
-            f"({self.random.randrange(40)}, {self.value(0.1)}, {self.value(0.1)})" for _ in range(choice((1, 1, 2, 4)))
+            f"({self.random.randrange(40)}, {self.value(0.1)}, {self.value(0.1)})"
+            for _ in range(choice((1, 1, 2, 4)))
         )
         insert = f"INSERT INTO {table} (id, a, b)"
         one = f"{insert} VALUES ({self.value()}, NULL, {self.value()})"
@@ -99,7 +102,9 @@ class DefinitionMaker(Maker):
                 f"{insert} SELECT {row}.id + 300, NULL, count(*) FROM {table} AS x WHERE x.a = {row}.a",
                 f"DELETE FROM {target} WHERE a = {row}.a",
             )
-            return f"{verb} TRIGGER row_{event.lower()} AFTER {event} ON {table} FOR EACH ROW {choice(bodies)}"
+            return (
+                f"{verb} TRIGGER row_{event.lower()} AFTER {event} ON {table} FOR EACH ROW {choice(bodies)}"
+            )
         head = f"{verb} TRIGGER g{self.random.randrange(5)}"
         if self.chance(0.5):
             side = {"INSERT": "NEW", "DELETE": "OLD"}.get(event) or choice(("NEW", "OLD"))

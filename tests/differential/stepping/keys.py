@@ -34,7 +34,9 @@ class KeyMaker(Maker):
         if first and not second and f" {name} " not in first and self.chance(0.2) and len(self.tables) == 1:
             first = first.replace("NO ACTION", "RESTRICT")
         pair = ", UNIQUE (v, q)" if not second and self.chance(0.2) else ""
-        columns = f"id INT NOT NULL PRIMARY KEY, u INT UNIQUE, v INT, p INT DEFAULT 1{first}, q INT{second}{pair}"
+        columns = (
+            f"id INT NOT NULL PRIMARY KEY, u INT UNIQUE, v INT, p INT DEFAULT 1{first}, q INT{second}{pair}"
+        )
         return Step(f"CREATE TABLE {name} ({columns})", self.placement(("id", "id", "u", "v", "p")))
 
     def _references(self, parents: list[str]) -> str:
@@ -80,7 +82,8 @@ class KeyMaker(Maker):
     def _load(self, table: str) -> str:
         source, shift = self.random.choice(sorted(self.tables)), self.random.choice((0, 20, 40, 60))
         values = f"id + {shift}, u + {shift}, v, {self.random.choice(('id', 'u', 'p', 'NULL'))}, NULL"
-        return f"INSERT INTO {table} ({', '.join(_COLUMNS)}) SELECT {values} FROM {source} WHERE {self.condition(_COLUMNS)}"
+        query = f"SELECT {values} FROM {source} WHERE {self.condition(_COLUMNS)}"
+        return f"INSERT INTO {table} ({', '.join(_COLUMNS)}) {query}"
 
     def _update(self, table: str) -> str:
         column, condition = self.random.choice(_COLUMNS), self.condition(_COLUMNS[:3])

@@ -40,7 +40,12 @@ class Maker:
         if savepoints is None and self.chance(0.02):
             return CRASH
         if savepoints is not None and self.chance(0.3):
-            steps = ["COMMIT", "COMMIT", "ROLLBACK", *[f"SAVEPOINT {self.name('p')}"] * 3 * self._has_savepoints]
+            steps = [
+                "COMMIT",
+                "COMMIT",
+                "ROLLBACK",
+                *[f"SAVEPOINT {self.name('p')}"] * 3 * self._has_savepoints,
+            ]
             if savepoints:
                 name = random.choice(savepoints)
                 steps += [f"ROLLBACK TO {name}", f"ROLLBACK TO {name}", f"RELEASE {name}"]

@@ -48,12 +48,14 @@ class Reference:
         if verb in ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE"):
             return self._transact(verb, words[-1] if words and verb != "BEGIN" else "")
         outcome = _ABORTED if self.has_failed else self._ask(sql)
-        self.has_failed = isinstance(outcome, Failure) and self.savepoints is not None or self.has_failed
+        self.has_failed = (isinstance(outcome, Failure) and self.savepoints is not None) or self.has_failed
         return outcome
 
     def _transact(self, verb: str, name: str) -> Outcome | None:
         names = self.savepoints
-        if (names is None) != (verb == "BEGIN") or (name and (name in (names or ())) == (verb == "SAVEPOINT")):
+        if (names is None) != (verb == "BEGIN") or (
+            name and (name in (names or ())) == (verb == "SAVEPOINT")
+        ):
             return None  # What shrinking has left without its counterpart.
         if names is None:
             self.savepoints = []
@@ -81,6 +83,10 @@ class Reference:
         for table, column in self.rows(self._COLUMNS):
             found.setdefault(table, []).append(column)
         return found
+
+    def has_broken_views(self) -> bool:
+        """Whether a view reads what is gone. duckraft lists such a one only until the database is opened again."""
+        return False
 
     _COLUMNS = ""
     """A query for the names of tables and their columns."""
@@ -137,7 +143,10 @@ class PlainDuckDB(Reference):
         if isinstance(outcome, Failure):
             if outcome.crashed:
                 self._go_back(len(self._done))
-            return None if outcome.crashed or any(limit in outcome.message for limit in _LIMITS) else outcome
+            # Its ON CONFLICT is a MERGE inside, unless the table has triggers for INSERT.
+            is_upsert = "MERGE INTO is not" in outcome.message and "ON CONFLICT" in sql + self._bodies()
+            is_limit = is_upsert or any(limit in outcome.message for limit in _LIMITS)
+            return None if outcome.crashed or is_limit else outcome
         if not sql.startswith("SELECT"):
             self._done.append(sql)
         return outcome
@@ -148,6 +157,13 @@ class PlainDuckDB(Reference):
         elif verb == "ROLLBACK" and self._marks[name] < len(self._done):
             self._go_back(self._marks[name])
         return DONE
+
+    def _bodies(self) -> str:
+        return "".join(sql for (sql,) in self.rows("SELECT sql FROM duckdb_triggers()"))
+
+    def has_broken_views(self) -> bool:
+        views = self.rows("SELECT view_name FROM duckdb_views() WHERE NOT internal")
+        return any(isinstance(self._ask(f"SELECT * FROM {name}"), Failure) for (name,) in views)
 
     def _go_back(self, count: int) -> None:
         self._connection.close()

@@ -88,12 +88,9 @@ def test_a_change_that_fails_on_one_shard_changes_none(
 @pytest.mark.parametrize(
     ("sql", "message"),
     [
-        ("DELETE FROM t WHERE rowid = 1", "rowid"),
-        ("UPDATE t SET v = 'x' FROM u WHERE u.rowid = t.b", "rowid"),
+        ("DELETE FROM t RETURNING rowid", "rowid"),
         ("DELETE FROM t WHERE t IN (SELECT t FROM t)", "all columns"),
         ("UPDATE t SET b = hash(t.*) FROM u WHERE w = b", "all columns"),
-        ("WITH gone AS (DELETE FROM t RETURNING *) SELECT count(*) FROM gone", "a WITH that changes"),
-        ("WITH new AS (INSERT INTO t VALUES (1, 1, 'x')) DELETE FROM t", "a WITH that changes"),
     ],
 )
 def test_what_cannot_be_right_on_shards_is_refused(

@@ -65,6 +65,16 @@ PLACES = [
     (StatementKind.ADVISORY, "SELECT pg_advisory_lock(1)", Destination.PRIMARY),
     (StatementKind.ADVISORY, "SELECT 'pg_advisory_lock' FROM t", Destination.READ),
     (StatementKind.ROW_LOCKS, "SELECT * FROM t FOR UPDATE", Destination.PRIMARY),
+    (StatementKind.ROW_LOCKS, "WITH gone AS (DELETE FROM t RETURNING *) FROM gone", Destination.PRIMARY),
+    (StatementKind.ROW_LOCKS, "WITH gone AS (DELETE FROM own RETURNING *) FROM gone", Destination.LISTING),
+    (StatementKind.QUERY, "SELECT rowid FROM t", Destination.PRIMARY),
+    (
+        StatementKind.CREATE_DEFINITION,
+        "CREATE TRIGGER g AFTER INSERT ON t DELETE FROM t",
+        Destination.PRIMARY,
+    ),
+    (StatementKind.DROP, "DROP TRIGGER own ON t", Destination.PRIMARY),
+    (StatementKind.DROP, "DROP TRIGGER g ON own", Destination.LISTING),
     (
         StatementKind.ROW_LOCKS,
         "SELECT substring(n FOR share) FROM (SELECT 'a' AS n, 1 AS share)",
