@@ -16,7 +16,7 @@ from pathlib import Path
 from ..catalog.model import Table
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error, NotSupportedError
-from ..shards.definitions import constraints_of
+from ..shards.definitions import constraints_of, linked_tables
 from ..shards.names import shard_table
 from ..shards.states import STATE, has_states
 from ..sql.constraints import columns_at, cut_foreign_keys, without_foreign_keys
@@ -29,7 +29,7 @@ from ..storage.text_files.small import read_script
 from ..types import Column, quote_identifier, quote_string
 from .gateway import Gateway
 from .home import HOME
-from .shown_keys import whole_text
+from .shown_keys import added_later, whole_text
 from .user_catalog import SEARCH_PATH
 
 NAME = "duckraft_outline"
@@ -58,7 +58,7 @@ _COMMENTS = f"""
     WHERE c.database_name = '{HOME}' AND c.comment IS NOT NULL
     UNION ALL
     SELECT schema_name, table_name, 'INDEX', [schema_name, index_name], comment FROM duckdb_indexes()
-    WHERE database_name = '{HOME}' AND comment IS NOT NULL
+    WHERE database_name = '{HOME}' AND comment IS NOT NULL AND NOT contains(sql, ') WHERE (')
 """
 
 
@@ -66,7 +66,8 @@ _COMMENTS = f"""
 class Definition:
     """A statement that makes something, or says a comment. schema, name: of what it is about; of an index, its table.
 
-    kind: `schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `foreign key` or `trigger`.
+    kind: `schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `unique key`,
+    `foreign key` or `trigger`.
     """
 
     kind: str
@@ -195,8 +196,12 @@ def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definiti
         *listed["table"],
         *kept["macro"],
         *listed["view"],
-        *listed["index"],
+        *(index for index in listed["index"] if not _is_partial(index)),
     ]
+
+
+def _is_partial(index: Definition) -> bool:
+    return any(lexeme.upper == "WHERE" for lexeme in significant(index.sql))
 
 
 def comments(gateway: Gateway, connection: duck.Connection) -> list[Definition]:
@@ -219,18 +224,22 @@ def comments(gateway: Gateway, connection: duck.Connection) -> list[Definition]:
 
 
 def foreign_keys(gateway: Gateway) -> list[Definition]:
-    """The statements that add the foreign keys of reference tables, also those that DuckDB still keeps.
+    """The statements that add the foreign keys, also those that DuckDB still keeps; before them those for unique keys
+    that DuckDB has not.
 
     They come behind all tables, which may refer to each other, and best behind the rows.
     """
-    found: list[Definition] = []
-    for table in gateway.catalog.ready_tables():
-        if not table.is_reference:
-            continue
+    tables = list(gateway.catalog.ready_tables())
+    found = [
+        Definition("unique key", one.schema, one.name, sql) for one in tables for sql in added_later(one)
+    ]
+    with gateway.asking() as connection:
+        linked = linked_tables(connection)
+    for table in tables:
         texts = [whole_text(table, key) for key in table.foreign_keys]
         taken = {key.name.lower() for key in table.foreign_keys}
         with gateway.asking() as connection:
-            for one in constraints_of(connection, table):
+            for one in constraints_of(connection, table) if table.key in linked else ():
                 if one.kind == "FOREIGN KEY":
                     named = f"CONSTRAINT {quote_identifier(one.name)} " * (one.name.lower() not in taken)
                     texts.append(f"{named}{one.text}")
@@ -281,11 +290,11 @@ def _make(
 
 
 def _exportable(gateway: Gateway, definition: Definition) -> Definition:
-    """The definition of a reference table without its foreign keys if it refers to itself, which DuckDB exports not."""
+    """The definition of a table without its foreign keys if it refers to itself, which DuckDB exports not."""
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
     if table is not None and STATE in definition.sql:
         _check_has_no_states(gateway, table)
-    if table is None or not table.is_reference:
+    if table is None:
         return definition
     _, clauses = cut_foreign_keys(definition.sql[columns_at(definition.sql) :])
     refers = any(clause.parent[-1].lower() == table.name.lower() for clause in clauses)

@@ -91,20 +91,35 @@ _VIEW_TEXT = f"""
 """The text of a view with the query that its user wrote; see `fixed_names.py`."""
 
 _BEHIND_OTHERS = 1 << 32
-"""Where the numbers of foreign keys that duckraft keeps begin, behind those of all constraints of DuckDB."""
+"""Where the numbers of keys that duckraft keeps begin, behind those of all constraints of DuckDB."""
 
 
-def _with_keys(sql: str) -> str:
-    """The text of a table with the foreign keys that duckraft keeps. sql: an expression for DuckDB's text."""
-    texts = f"array_to_string(list_transform({keys_sql('h.foreign_keys')}, lambda k: k.text), ', ')"
-    return f"CASE WHEN h.foreign_keys IS NULL THEN {sql} ELSE left({sql}, -2) || ', ' || {texts} || ');' END"
+def _kept(condition: str) -> str:
+    """The list of those keys `k` that duckraft keeps for the table `h` for which a condition holds."""
+    return f"coalesce(list_filter({keys_sql('h.kept_keys')}, lambda k: {condition}), [])"
+
+
+_WITH_KEYS = f""",
+    left({at_gateway_sql("l.sql")}, -2)
+        || array_to_string(list_transform({_kept("k.is_in_table")}, lambda k: ', ' || k.text), '')
+        || right(l.sql, 2) AS sql,
+    l.has_primary_key OR len({_kept("k.kind = 'PRIMARY KEY'")}) > 0 AS has_primary_key,
+    l.index_count + len({_kept("k.kind <> 'INDEX'")}) AS index_count
+"""
+_KEY_OF_INDEX = _kept("k.kind = 'INDEX' AND lower(k.name) = lower(l.index_name)") + "[1]"
+_UNIQUE_INDEX = f""",
+    l.is_unique OR {_KEY_OF_INDEX} IS NOT NULL AS is_unique,
+    CASE WHEN {_KEY_OF_INDEX} IS NULL THEN l.sql
+         ELSE 'CREATE UNIQUE' || l.sql[7:-2]
+            || coalesce(' WHERE ' || nullif({_KEY_OF_INDEX}.text, ''), '') || ';' END AS sql
+"""
 
 
 FUNCTIONS = {
     # One row for each table of the user: the shard that is looked at, and the view that the gateway has of it.
     "duckraft_homes": f"""
         SELECT t.database_name AS home, t.table_oid AS home_oid,
-        v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS foreign_keys,
+        v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS kept_keys,
         CAST(sum(t.estimated_size) OVER same_table AS BIGINT) AS estimated_size
         FROM system.main.duckdb_tables() AS t
         JOIN system.main.duckdb_views() AS v
@@ -116,9 +131,7 @@ FUNCTIONS = {
         WINDOW same_table AS (PARTITION BY v.view_oid)
         QUALIFY row_number() OVER (PARTITION BY v.view_oid ORDER BY t.table_oid) = 1
     """,
-    "duckdb_tables": _of_tables(
-        "duckdb_tables", f", h.estimated_size AS estimated_size, {_with_keys(at_gateway_sql('l.sql'))} AS sql"
-    ),
+    "duckdb_tables": _of_tables("duckdb_tables", f", h.estimated_size AS estimated_size{_WITH_KEYS}"),
     "duckdb_columns": _of_tables(
         "duckdb_columns", f", {at_gateway_sql('l.column_default')} AS column_default"
     ),
@@ -126,12 +139,13 @@ FUNCTIONS = {
         {_of_tables("duckdb_constraints")}
         UNION ALL
         SELECT 'memory', database_oid, schema_name, schema_oid, table_name, view_oid, {_BEHIND_OTHERS} + number,
-            'FOREIGN KEY', key.text, NULL, key.indexes, key.columns, key.name, key.parent, key.parent_columns
-        FROM (SELECT *, unnest({keys_sql("foreign_keys")}) AS key,
-                  unnest(range(1, len({keys_sql("foreign_keys")}) + 1)) AS number
-              FROM {SCHEMA}.duckraft_homes() WHERE foreign_keys IS NOT NULL)
+            key.kind, key.text, NULL, key.indexes, key.columns, key.name, key.parent, key.parent_columns
+        FROM (SELECT *, unnest({keys_sql("kept_keys")}) AS key,
+                  unnest(range(1, len({keys_sql("kept_keys")}) + 1)) AS number
+              FROM {SCHEMA}.duckraft_homes() WHERE kept_keys IS NOT NULL)
+        WHERE key.kind <> 'INDEX'
     """,
-    "duckdb_indexes": _of_tables("duckdb_indexes"),
+    "duckdb_indexes": _of_tables("duckdb_indexes", _UNIQUE_INDEX),
     "duckdb_views": f"""
         SELECT * REPLACE ({_VIEW_TEXT} AS sql) FROM system.main.duckdb_views()
         WHERE NOT {_IS_OURS} AND NOT ({_MADE_BY_US.format("view_name")})
