@@ -5,6 +5,7 @@ Promises: a script that differs is shrunk, by leaving steps out. Errors must be 
 
 from __future__ import annotations
 
+import re
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
@@ -150,9 +151,9 @@ def _first_difference(pair: Pair, script: Iterator[Step]) -> str | None:
     return found or (None if pair.reference.has_failed else pair.look())
 
 
-def _kind(found: str) -> tuple[bool, bool]:
-    """On which sides there is an error."""
-    return "reference: error" in found, "duckraft:  error" in found or "duckraft:  crash" in found
+def _kind(found: str) -> list[str]:
+    """Which errors each side has."""
+    return re.findall(r"^  \w+: +(?:error \w*|crash)", found, re.MULTILINE)
 
 
 def shrink(
