@@ -42,6 +42,7 @@ from ...defining.over_groups import aside_name, given_up, is_wanted
 from ...defining.shape import column_list, shape_of, strategy_of
 from ...defining.tables import created
 from ...defining.tables import sweep as sweep_shards
+from ...defining.triggers import following_triggers
 from ..changes.changing import Done
 from ..changes.loading import GroupLoad, load
 from ..connections.asking import DECISIONS
@@ -77,7 +78,11 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
             made = replace(made, clause=replace(made.clause, groups=groups))
             _check(made)
             fill_system_tables(gateway, sql)
-            with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+            with (
+                context.connections.transactions.defining(temporary=False),
+                gateway.write_lock,
+                following_triggers(gateway, statement),
+            ):
                 # Another session may have taken the name while this one waited.
                 return created(
                     _create(context, made, parameters, is_pinned=is_pinned)
