@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from .model import Catalog, Sequence
+    from .model import Catalog, Definition, Sequence, Table
 
 Key = tuple[str, str]
 
@@ -83,6 +83,21 @@ class Uncommitted:
         return replace(self, levels=tuple(levels))
 
 
+def _states(catalog: Catalog) -> list[Catalog]:
+    """All that may be in force when the transaction has ended: that of its beginning first."""
+    levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
+    return [*(level.before for level in levels), catalog]
+
+
+def _is_same(one: Table, other: Table) -> bool:
+    return one is other or replace(one, version=other.version) == other
+
+
+def _changed_definitions(catalog: Catalog) -> set[Definition]:
+    first, *later = _states(catalog)
+    return {one for state in later for one in {*state.definitions} ^ {*first.definitions}}
+
+
 def closed_tables(catalog: Catalog) -> set[Key]:
     """The tables that show others what is not committed: other rows, other columns, or being there or gone."""
     if catalog.uncommitted is None:
@@ -97,8 +112,39 @@ def closed_names(catalog: Catalog) -> set[str]:
     """The folded names of those tables, and of all else that others must not use before the transaction has ended."""
     if catalog.uncommitted is None:
         return set()
-    before = catalog.uncommitted.levels[0].before
-    sequences = {one.key for one in before.sequences} ^ {one.key for one in catalog.sequences}
-    definitions = {*before.definitions} ^ {*catalog.definitions}
+    before, states = catalog.uncommitted.levels[0].before, _states(catalog)
+    known = {one.key for one in before.sequences}
+    sequences = {key for state in states for key in known ^ {one.key for one in state.sequences}}
+    definitions = _changed_definitions(catalog)
     keys = closed_tables(catalog) | sequences | catalog.uncommitted.sequences_at(0).keys()
     return {name for _, name in keys} | {one.name.lower() for one in definitions}
+
+
+def is_confined(catalog: Catalog) -> bool:
+    """Whether what is uncommitted is nothing to the rows of other tables than those of `locked_names`.
+
+    Macros, types, triggers and sequences can be: defaults, checks and the logs call them, whatever a statement says.
+    """
+    if catalog.uncommitted is None:
+        return True
+    changed = {one.kind for one in _changed_definitions(catalog)}
+    has_triggers = any(one.kind == "TRIGGER" for one in catalog.definitions)
+    return changed <= {"SCHEMA", "VIEW"} and not has_triggers and not catalog.uncommitted.sequences_at(0)
+
+
+def locked_names(catalog: Catalog) -> set[str]:
+    """The closed names, and those of the tables that others must not change, since an undoing would not fit then.
+
+    These are all of which anything was changed, and all to which foreign keys lead from those.
+    """
+    if catalog.uncommitted is None:
+        return set()
+    states = _states(catalog)
+    tables = [table for state in states for table in state.ready_tables()]
+    locked = closed_tables(catalog) | {image.key for image in catalog.uncommitted.all_images()}
+    first = {table.key: table for table in states[0].ready_tables()}
+    locked |= {one.key for one in tables if one.key not in first or not _is_same(one, first[one.key])}
+    links = [{table.key, key.parent_key} for table in tables for key in table.foreign_keys]
+    while more := {key for link in links if link & locked for key in link} - locked:
+        locked |= more
+    return closed_names(catalog) | {name for _, name in locked}

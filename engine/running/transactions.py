@@ -36,6 +36,7 @@ from ..transactions.prepared import Owner
 from ..transactions.transaction import State, Transaction
 from ..types import Column, Parameters
 from . import settings
+from .changing.temporary import note_temporaries
 from .context import Context
 
 _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
@@ -165,6 +166,8 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
     match statement:
         case RollbackTo(name):
             transactions.roll_back_to(name)
+            if context.temporaries:
+                note_temporaries(context)
             return Result((), "ROLLBACK")
         case Savepoint(name):
             transactions.check_usable()

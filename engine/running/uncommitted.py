@@ -1,9 +1,9 @@
 """Statements meet definitions that a transaction has changed and not committed: they wait for its end.
 
-Who writes waits for the catalog's lock anyway. Readers take none, so they look at the catalog before they begin, and
-again when they have their snapshot.
-Promises: no statement of another session reads rows, columns, views or macros that are not committed. A table that is
-not there for it yet is missed at once, as in PostgreSQL.
+A statement looks at the catalog before it begins, and again when it has the catalog's lock or, if it takes none, its
+snapshot.
+Promises: no statement of another session reads rows, columns, views or macros that are not committed, or changes rows
+that an undoing would lose. A table that is not there for it yet is missed at once, as in PostgreSQL.
 Leaves to others: making and undoing these definitions (`defining/transactional/`). Lists of the catalog show them.
 """
 
@@ -14,17 +14,16 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 
 from ..catalog.model import Catalog
-from ..catalog.uncommitted import closed_names
+from ..catalog.uncommitted import closed_names, locked_names
 from ..errors import Error, LockTimeoutError, OperationalError, ProgrammingError, SerializationError
 from ..gateway.connections.reach import sayer
 from ..gateway.mentions import Mention, mentions
 from ..results.result import Result
 from ..sql.classify import StatementKind
 from ..sql.statement import Statement
+from ..sql.target import name_of_target
 from ..storage import duck, interruption
-from ..transactions.locks import Mode
 from ..transactions.transaction import Transaction
-from ..transactions.transactions import CATALOG
 from ..types import Parameters
 from .context import Context
 from .switches import MovedError
@@ -37,6 +36,7 @@ _READ_NOTHING = frozenset(
     }
 )
 _READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
+_CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 _TAKE_NAMES = frozenset(
     {"nextval", "currval", "setval", "query", "query_table", "json_execute_serialized_sql"}
 )
@@ -50,12 +50,13 @@ def run_committed(
     run: Callable[[Context, Statement, Parameters], Result],
 ) -> Result:
     """Run a statement once all that it uses is committed. Raises errors.Error; after MovedError it begins anew."""
-    catalogs, transaction = context.gateway.catalogs, context.connections.transactions.current
+    catalogs, own = context.gateway.catalogs, context.connections.transactions
     catalog = catalogs.in_force
     if catalog.uncommitted is not None:
         catalog = _wait(context, statement)
-    if transaction is not None and transaction.unseen:
-        check_seen(context, transaction, statement)
+    own.definitions.admitted_version = catalog.version
+    if own.current is not None and own.current.unseen:
+        check_seen(context, own.current, statement)
     try:
         result = run(context, statement, parameters)
     except ProgrammingError:  # It may have missed what was being undone.
@@ -101,7 +102,8 @@ def _wait(context: Context, statement: Statement) -> Catalog:
     """A catalog in which nothing that the statement uses is uncommitted. Raises errors.Error."""
     gateway, began_at = context.gateway, time.monotonic()
     while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
-        if statement.object_kind != "TASK" and not _used(context, statement, closed_names(catalog)):
+        names = closed_names(catalog) if _only_reads(statement) else locked_names(catalog)
+        if statement.object_kind != "TASK" and not _used(context, statement, names):
             break
         _check_is_there(context, statement, catalog)
         _wait_for_next(context, catalog, began_at)
@@ -122,13 +124,7 @@ def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
             )
         interruption.check()
         time.sleep(_STEP_S)
-    # As for any lock, so that the wait shows in SHOW LOCKS, and deadlocks are found.
-    own.shared.locks.acquire(own.session, CATALOG, Mode.INTENTION_EXCLUSIVE, timeout_s=own.lock_timeout_s)
-    try:
-        if own.shared.definitions is not None:
-            own.shared.definitions.settle()
-    finally:
-        own.shared.locks.release(own.session, CATALOG, Mode.INTENTION_EXCLUSIVE)
+    own.definitions.wait()
     if gateway.catalog is catalog:
         raise OperationalError(
             "it is not known whether a transaction that has changed definitions was committed",
@@ -151,14 +147,18 @@ def _is_exposed(context: Context, statement: Statement, catalog: Catalog) -> boo
     return statement.kind not in _READ_NOTHING or statement.object_kind == "TASK"
 
 
+def _only_reads(statement: Statement) -> bool:
+    """Whether it changes no table of the database; EXPLAIN ANALYZE of a change runs that as a statement of its own."""
+    return statement.kind in (*_READS, StatementKind.COPY_TO, StatementKind.SETTING) or statement.is_temporary
+
+
 def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bool:
     """Whether a statement without the catalog's lock may have read what was uncommitted, or still is."""
     catalogs, current = context.gateway.catalogs, context.connections.transactions.current
     now = catalogs.in_force
     if now.version == begun.version or catalogs.uncommitted_version < begun.version:
         return False
-    reads = statement.kind in _READS or statement.kind is StatementKind.COPY_TO or statement.is_temporary
-    if not reads or (current is not None and current.keeps_definitions):
+    if not _only_reads(statement) or (current is not None and current.keeps_definitions):
         return False
     renewed = {table.name for table in now.ready_tables() if table.version > begun.version}
     gone = {table.name for table in begun.ready_tables() if now.table(*table.key) is None}
@@ -199,19 +199,17 @@ def _with_temporary(context: Context, text: str) -> str:
 
 
 def _check_is_there(context: Context, statement: Statement, catalog: Catalog) -> None:
-    """Raise ProgrammingError if a query reads a table or view that only another transaction has."""
+    """Raise ProgrammingError if a statement uses a table or view that only another transaction has."""
     gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
     new = _relations(catalog) - _relations(before or catalog)
-    for one in _mentioned(context, statement):
-        if (
-            one.kind != "relation"
-            or gateway.is_elsewhere(one.name)
-            or one.name[-1].lower() in context.temporaries
-        ):
-            continue
-        if tuple(part.lower() for part in gateway.schema_and_name(one.name)) in new:
+    names = [one.name for one in _mentioned(context, statement) if one.kind == "relation"]
+    if statement.kind in _CHANGES and (target := name_of_target(statement.text)):
+        names.append(target)
+    for name in names:
+        is_ours = not gateway.is_elsewhere(name) and name[-1].lower() not in context.temporaries
+        if is_ours and tuple(part.lower() for part in gateway.schema_and_name(name)) in new:
             raise ProgrammingError(
-                f"Table with name {one.name[-1]} does not exist!",
+                f"Table with name {name[-1]} does not exist!",
                 sqlstate="42P01",
                 hint="The transaction that makes it has not committed yet.",
             )

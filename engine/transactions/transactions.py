@@ -43,6 +43,8 @@ _CHECKPOINT_AGAIN_S = 0.01
 
 CATALOG = ("catalog",)
 """The resource that statements hold whose tables must stay as they are, and exclusively those that change them."""
+DEFINITIONS = ("definitions",)
+"""The resource of the one transaction that has changed definitions and not ended, for which others wait."""
 
 
 class Undo(Protocol):
@@ -56,6 +58,12 @@ class Undo(Protocol):
 
     def settle(self) -> None:
         """Keep or undo them, if their transaction has ended and that is still to be done."""
+
+    def make_way(self) -> None:
+        """Wait a moment, if a transaction has just changed definitions: it is likely to change more."""
+
+    def check_admitted(self, version: int) -> None:
+        """Have a statement begin anew that was let in by the catalog of this version, and would not be now."""
 
 
 class Transactions:

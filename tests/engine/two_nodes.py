@@ -9,7 +9,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any, cast
 
@@ -185,7 +185,11 @@ class Node:
         self._copied = state
         self.position += 1
         with tempfile.TemporaryDirectory() as directory, alone(self.primary), alone(self.database):
-            with self.primary.session() as session:
+            # A log would bring definitions that are not committed, too: only their transaction exports those.
+            is_defining = self.primary.catalog.uncommitted is not None
+            with (
+                nullcontext(self.sessions[-1]._session) if is_defining else self.primary.session() as session
+            ):
                 session.execute(f"EXPORT DATABASE {quote_string(directory)} (FORMAT parquet)")
             with self.database.session() as session:
                 session.execute("SET lock_timeout = '5s'")

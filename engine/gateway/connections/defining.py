@@ -1,11 +1,12 @@
-"""A session's transaction changes definitions: it has the catalog for itself, and its rows go before each change.
+"""A session's transaction changes definitions: it has the catalog alone for each change, and its rows go before that.
 
 A change of definitions reads and writes the shards by several connections, which see only what is committed. So what
 the transaction has written until then is committed for it, and is undone with the definitions. A *level* begins with
 the first change, and with the first behind each savepoint; going back to a savepoint is undoing its level, and making
 again what the writers had done by then.
-Promises: from its first change to its end no other transaction has written, or writes.
-Leaves to others: the way back (`Undo`), and that nobody reads what is not committed (`running/uncommitted.py`).
+Promises: from its first change to its end nobody else changes definitions. Nobody else writes either, unless `share`
+was called since its last change.
+Leaves to others: the way back (`Undo`), and that nobody uses what is not committed (`running/uncommitted.py`).
 """
 
 from __future__ import annotations
@@ -17,13 +18,13 @@ from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, InternalError
-from ...storage import interruption
+from ...storage import duck, interruption
 from ...storage.operations import Operation
 from ...threads import start_thread
-from ...transactions.locks import Mode
+from ...transactions.locks import Mode, Resource
 from ...transactions.snapshots import Locked
 from ...transactions.transaction import Transaction
-from ...transactions.transactions import CATALOG, Undo, tables_of
+from ...transactions.transactions import CATALOG, DEFINITIONS, Undo, tables_of
 from .savepoints import Savepoint, Savepoints
 
 if TYPE_CHECKING:
@@ -50,6 +51,10 @@ class Defining:
         self._levels: list[_Written] = []
         self.transaction: Transaction | None = None
         """The one that has changed definitions, until they are kept or undone."""
+        self.made_elsewhere: list[str] = []
+        """What drops the things that the open transaction has made beside the database: temporary or attached."""
+        self.admitted_version = 0
+        """That of the catalog by which the running statement was found to use nothing that is uncommitted."""
 
     @property
     def level(self) -> int:
@@ -63,6 +68,45 @@ class Defining:
             raise InternalError("definitions were changed in a transaction, with no way back")
         return undo
 
+    def keep_as_they_are(self, transaction: Transaction) -> None:
+        """Have nobody else change definitions before a transaction ends. Raises errors.Error."""
+        shared = self._transactions.shared
+        if shared.definitions is not None and not transaction.implicit:
+            shared.definitions.make_way()
+        self._acquire(transaction, CATALOG, Mode.INTENTION_EXCLUSIVE)
+        if shared.definitions is not None and self.transaction is None:
+            try:
+                shared.definitions.settle()
+                shared.definitions.check_admitted(self.admitted_version)
+            except BaseException:
+                shared.locks.release(transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE)
+                raise
+
+    def have_alone(self, transaction: Transaction) -> None:
+        """Have the catalog alone, with nothing uncommitted of others in it. Raises errors.Error."""
+        if self.transaction is None:
+            self.wait()  # First: all writers would queue behind a wait for the catalog.
+        self._acquire(transaction, CATALOG, Mode.EXCLUSIVE)
+        if (undo := self._transactions.shared.definitions) is not None:
+            undo.settle()
+
+    def wait(self) -> None:
+        """Return when the transaction has ended that has changed definitions, if there is one. Raises errors.Error."""
+        own = self._transactions
+        if own.shared.definitions is not None:
+            own.shared.locks.acquire(own.session, DEFINITIONS, Mode.SHARED, timeout_s=own.lock_timeout_s)
+            own.shared.locks.release(own.session, DEFINITIONS, Mode.SHARED)
+            own.shared.definitions.settle()
+
+    def share(self, transaction: Transaction) -> None:
+        """Let others write until the transaction changes definitions again."""
+        self._acquire(transaction, CATALOG, Mode.INTENTION_EXCLUSIVE)
+        self._transactions.shared.locks.release(transaction.id, CATALOG, Mode.EXCLUSIVE)
+
+    def _acquire(self, transaction: Transaction, resource: Resource, mode: Mode) -> None:
+        own = self._transactions
+        own.shared.locks.acquire(transaction.id, resource, mode, timeout_s=own.lock_timeout_s)
+
     def lock(self, transaction: Transaction) -> None:
         """Have the catalog alone, and all that the transaction has written checked and at its writers.
 
@@ -70,9 +114,9 @@ class Defining:
         """
         own = self._transactions
         transaction.check_may_write("changes of definitions")
-        if not transaction.defines:
-            own.shared.locks.acquire(transaction.id, CATALOG, Mode.EXCLUSIVE, timeout_s=own.lock_timeout_s)
-            self._undo.settle()
+        if own.shared.locks.held(transaction.id).get(CATALOG) is not Mode.EXCLUSIVE:
+            self.have_alone(transaction)
+            self._acquire(transaction, DEFINITIONS, Mode.EXCLUSIVE)
             transaction.keeps_definitions = transaction.has_looked = True
             own.check_layout()
         if transaction.snapshot is not None:
@@ -134,6 +178,12 @@ class Defining:
             for number, writer in writers.items():
                 for operation in written.operations[number][: savepoint.marks[number]]:
                     writer.record(operation)
+
+    def drop_made_elsewhere(self, connection: duck.Connection, kept: int = 0) -> None:
+        """Drop these things, but for the first few. connection: the session's to the gateway."""
+        while len(self.made_elsewhere) > kept:
+            with suppress(Error):  # What was renamed, or cannot go, stays.
+                duck.clean_up(connection, self.made_elsewhere.pop())
 
     @contextmanager
     def committing(self, transaction: Transaction) -> Iterator[None]:

@@ -11,17 +11,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from ...errors import ProgrammingError
+from .key_checking import CheckingState
 
 
 @dataclass(frozen=True, slots=True)
 class Savepoint:
     """marks: by shard, how many operations its writer had recorded. level: how many the transaction had begun by then
-    (`defining.py`). checks: the state of those that wait for COMMIT."""
+    (`defining.py`), made_elsewhere: how many such things it had made.
+    checks: the state of those that wait for COMMIT."""
 
     name: str
     marks: Mapping[int, int]
     level: int
-    checks: object
+    made_elsewhere: int
+    checks: CheckingState
 
 
 class Savepoints:

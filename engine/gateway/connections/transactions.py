@@ -30,10 +30,9 @@ from ...storage.operations import Operation
 from ...storage.settings import Settings
 from ...transactions.expression_indexes import check_new_rows
 from ...transactions.group import SmallWrite
-from ...transactions.locks import Mode
 from ...transactions.memtable import PlainRow
 from ...transactions.transaction import State, Transaction
-from ...transactions.transactions import CATALOG, Transactions, rows_of
+from ...transactions.transactions import Transactions, rows_of
 from ...transactions.writer import ShardWriter
 from ..recording import note_phases
 from .defining import Defining
@@ -265,11 +264,7 @@ class SessionTransactions:
         if transaction is None:
             return
         if not transaction.keeps_definitions and not (reads and transaction.isolation.sees_anew):
-            self.shared.locks.acquire(
-                transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE, timeout_s=self.lock_timeout_s
-            )
-            if self.shared.definitions is not None:
-                self.shared.definitions.settle()
+            self.definitions.keep_as_they_are(transaction)
             transaction.keeps_definitions = True
             self.check_layout()
         transaction.has_looked = True
@@ -292,7 +287,8 @@ class SessionTransactions:
         transaction = self._open()
         self.held.bring()
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
-        self._savepoints.add(Savepoint(name, marks, self.definitions.level, None))
+        level, made = self.definitions.level, len(self.definitions.made_elsewhere)
+        self._savepoints.add(Savepoint(name, marks, level, made, self.keys.state()))
 
     def release_savepoint(self, name: str) -> None:
         """RELEASE. Raises ProgrammingError if there is none of this name."""
@@ -304,6 +300,7 @@ class SessionTransactions:
         savepoint = self._savepoints.go_back(name)
         transaction.held.clear()  # They came later.
         self.held.forget()
+        self.keys.restore(savepoint.checks)
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
         has_only_read = (self.definitions.level, marks) == (savepoint.level, savepoint.marks)
         if has_only_read and transaction.snapshot is not None and transaction.state is State.ACTIVE:
@@ -311,6 +308,7 @@ class SessionTransactions:
         self.snapshots.let_go(keeps_changes=False)
         self.snapshots.end_reading()
         self.definitions.go_back(transaction, savepoint)
+        self.definitions.drop_made_elsewhere(self._connections.gateway, savepoint.made_elsewhere)
         for writer in transaction.writers.values():
             writer.forget_since(savepoint.marks.get(writer.number, 0))
             writer.base = None  # It begins anew.
@@ -341,9 +339,7 @@ class SessionTransactions:
         transaction = self.shared.begin(self.session, read_only=self.default_read_only, implicit=True)
         try:
             transaction.check_may_write("changes of definitions")
-            self.shared.locks.acquire(transaction.id, CATALOG, Mode.EXCLUSIVE, timeout_s=self.lock_timeout_s)
-            if self.shared.definitions is not None:
-                self.shared.definitions.settle()
+            self.definitions.have_alone(transaction)
             self.check_layout()
             yield
         finally:
@@ -511,3 +507,6 @@ class SessionTransactions:
         self.held.forget()
         self.after_commit = []
         self.snapshots.release(verb)
+        if verb == "ROLLBACK":
+            self.definitions.drop_made_elsewhere(self._connections.gateway)
+        self.definitions.made_elsewhere.clear()

@@ -5,13 +5,27 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from ...errors import Notice
 from ...results.result import Result
+from ...sql.bodies import definition_kind
 from ...sql.classify import StatementKind
+from ...sql.names import folded
 from ...sql.statement import Statement
+from ...sql.target import name_of_target
 from ...system_tables.filling import fill_system_tables
-from ...types import Parameters
+from ...types import Parameters, quote_identifier
 from ..changing.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
 from ..context import Context
+from ..reading.own_rows import seeing_own
+
+_MAKING = frozenset(
+    {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
+)
+_STAYS = Notice(
+    "ROLLBACK does not undo this: temporary tables and attached databases are no part of the transaction",
+    sqlstate="01000",
+    severity="WARNING",
+)
 
 
 def define(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -27,12 +41,55 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     is_own = statement.is_temporary or (
         statement.kind is StatementKind.DROP and is_about_temporary(context, statement.text)
     )
-    with changing_definitions(context, statement, is_own=is_own):
-        result = ddl.run(context.gateway, context.connections, statement, parameters)
+    is_beside = context.connections.transactions.explicit is not None and _is_beside(context, statement)
+
+    def run() -> Result:
+        with changing_definitions(context, statement, is_own=is_own or is_beside):
+            return ddl.run(context.gateway, context.connections, statement, parameters)
+
+    if is_beside:
+        dropping = _dropping(context, statement)
+        result = (
+            seeing_own(context, statement.text, run)
+            if statement.kind is StatementKind.CREATE_TABLE
+            else run()
+        )
+        if dropping:
+            context.connections.transactions.definitions.made_elsewhere.append(dropping)
+        elif not statement.if_exists and not is_own:
+            context.notices.append(_STAYS)
+    else:
+        result = run()
     context.binder.forget_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
     return result
+
+
+def _is_beside(context: Context, statement: Statement) -> bool:
+    """Whether it is about something temporary, or in an attached database."""
+    if statement.is_temporary:
+        return True
+    if statement.kind not in _MAKING and is_about_temporary(context, statement.text):
+        return True
+    name = name_of_target(statement.text) or ("",)
+    return context.gateway.is_elsewhere(
+        (*name, "") if statement.object_kind == "SCHEMA" and name[1:] else name
+    )
+
+
+def _dropping(context: Context, statement: Statement) -> str:
+    """What drops the thing that such a statement is about to make; empty if it makes none, or may not be the first."""
+    name, kind = name_of_target(statement.text), statement.object_kind
+    if not name or statement.kind not in _MAKING:
+        return ""
+    is_listed = statement.is_temporary and kind in ("TABLE", "VIEW")
+    if (statement.or_replace or statement.if_exists) and (
+        not is_listed or folded(name[-1]) in context.temporaries
+    ):
+        return ""
+    name = ("temp", "main", name[-1]) if statement.is_temporary else name
+    return f"DROP {definition_kind(statement.text, kind)} IF EXISTS {'.'.join(map(quote_identifier, name))}"
 
 
 @contextmanager

@@ -24,7 +24,9 @@ from duckraft.engine.replication import replay, replica
 from duckraft.engine.replication.base_backup import fetch, send
 from duckraft.engine.replication.journal import BaseBackupNeededError, NotPrimaryError
 from duckraft.engine.running.defining.shard_changes import redo
+from tests.engine.running.defining.transactional import migration
 
+from .helping import Helping
 from .in_process import CLUSTER, Member, Members, wait_for
 
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2"
@@ -523,3 +525,48 @@ def test_nodes_show_a_row_that_an_earlier_version_has_logged_though_an_index_doe
             assert member.failures == []
             assert member.run("SELECT count(*), count(*) FILTER (v = 'abc') FROM t") == [(20, 10)]
         members.primary().run("INSERT INTO t VALUES (30, 'def')")
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK", "failover", "crash"])
+def test_definitions_of_a_transaction_are_on_all_nodes_or_on_none(members: Members, end: str) -> None:
+    primary = members.primary()
+    session = primary.database.session()
+    migration.run(session, *migration.SETUP)
+    expected = migration.seen(session)
+    migration.run(
+        session, "BEGIN", *migration.CHANGES[:7], "SAVEPOINT s", *migration.CHANGES[7:], "ROLLBACK TO s"
+    )
+    if end == "COMMIT":
+        expected = migration.seen(session)
+    if end == "failover":
+        members.cut.add(primary.number)
+        members.primary()
+        members.cut.clear()
+        wait_for(lambda: not primary.replica.is_primary)
+        with pytest.raises(OperationalError) as raised:
+            session.execute("COMMIT")
+        assert raised.value.sqlstate == "40001"
+    elif end == "crash":
+        members.crash(primary.number)
+    else:
+        session.execute(end)
+    members.primary().run("INSERT INTO kinds SELECT 'x' WHERE false")
+    for member in members.running.values():
+        member.caught_up()
+        with member.database.session() as reader:
+            assert (migration.seen(reader), migration.left_over(member.database)) == (expected, [])
+
+
+def test_a_replica_shows_nothing_of_a_transaction_that_has_changed_definitions(members: Members) -> None:
+    primary = members.primary()
+    other = others(members, primary)[0]
+    Helping(members, other).wait_readable = lambda *_, **__: None
+    with primary.database.session() as session, other.database.session() as reader:
+        migration.run(session, TABLE, "BEGIN", "INSERT INTO t VALUES (1, 'a')", "ALTER TABLE t DROP v")
+        other.caught_up()
+        migration.run(reader, "SET lock_timeout = '20ms'")
+        with pytest.raises(LockTimeoutError):
+            reader.execute("FROM t")
+        migration.run(session, "CREATE TABLE u (a INTEGER)", "ROLLBACK")
+        other.caught_up()
+        assert reader.execute("SELECT v FROM t").fetchall() == []

@@ -117,3 +117,41 @@ def test_repeatable_read_goes_back_to_savepoints(session: Session, other: Sessio
     run(session, "INSERT INTO u VALUES (2)", "ROLLBACK TO s", "INSERT INTO u VALUES (3)")
     assert rows(session, "FROM u ORDER BY t") == [(1,), (3,)]
     assert error_of(session, TOTAL).sqlstate == "40001"
+
+
+def test_others_change_what_it_has_left_alone(
+    database: Database, session: Session, other: Session
+) -> None:
+    run(session, "CREATE TABLE child (t INTEGER REFERENCES t)", "CREATE TABLE grand (id INTEGER PRIMARY KEY)")
+    run(session, "BEGIN", "ALTER TABLE child DROP CONSTRAINT child_t_fkey", "CREATE TABLE fresh AS FROM u")
+    run(other, "INSERT INTO u VALUES (1)", "BEGIN", "INSERT INTO u VALUES (2)", "COMMIT")
+    for sql in ("INSERT INTO child VALUES (9)", "DELETE FROM t", "DROP TABLE grand"):
+        assert error_of(other, sql).sqlstate == "55P03", sql
+    assert error_of(other, "INSERT INTO fresh VALUES (1)").sqlstate == "42P01"
+    run(session, "SAVEPOINT s", "DELETE FROM u", "DROP TABLE fresh")
+    assert error_of(other, "INSERT INTO u VALUES (3)").sqlstate == "55P03"
+    run(session, "ROLLBACK TO s")
+    with Beside(database, "DROP TABLE grand") as defining:
+        until(lambda: is_waiting(database))
+        run(other, "INSERT INTO u VALUES (3)")  # It does not queue behind that.
+        run(session, "ROLLBACK")
+        assert defining.rows() == []
+    assert rows(other, "FROM u ORDER BY t") == [(1,), (2,), (3,)]
+
+
+def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
+    database: Database, session: Session, other: Session
+) -> None:
+    run(other, "BEGIN", "INSERT INTO u VALUES (1)")
+    with Beside(database, "BEGIN", "ALTER TABLE t DROP v") as defining:
+        until(lambda: is_waiting(database))
+        with Beside(database, "INSERT INTO t VALUES (4, 4)") as writer:
+            until(
+                lambda: sum(not lock.granted for lock in database.gateway.transactions.locks.snapshot()) == 2
+            )
+            run(other, "COMMIT")
+            defining.rows()
+            until(lambda: ("definitions", False) in rows(other, "SELECT kind, granted FROM duckraft.locks"))
+            run(defining.session, "ROLLBACK")
+            writer.rows()
+    assert rows(other, TOTAL) == [(10,)]

@@ -41,41 +41,25 @@ def test_several_statements_in_one_query_are_one_transaction(client: Client) -> 
     )
 
 
-def test_a_definition_among_several_statements_commits_those_before_it(client: Client) -> None:
-    told = client.say(
-        m.Query("INSERT INTO t VALUES (4, 'd'); CREATE TABLE u (a INTEGER); INSERT INTO u VALUES (1)")
-    )
-    assert told == "C(INSERT 0 1) C(CREATE TABLE) C(INSERT 0 1) ZI"
+def test_several_statements_with_a_definition_are_all_made_or_none(client: Client) -> None:
+    several = "INSERT INTO t VALUES (4, 'd'); CREATE TABLE u (a INTEGER); INSERT INTO u VALUES ({})"
+    assert client.say(m.Query(several.format("'x'"))) == "C(INSERT 0 1) C(CREATE TABLE) E(22P02) ZI"
+    assert client.say(m.Query(several.format(1))) == "C(INSERT 0 1) C(CREATE TABLE) C(INSERT 0 1) ZI"
     assert client.say(m.Query("SELECT count(*) FROM t, u")) == "T D(4) C(SELECT 1) ZI"
 
 
-def test_a_definition_in_a_transaction_that_has_only_read_is_committed_and_the_transaction_goes_on(
-    client: Client,
-) -> None:
-    client.say(m.Query("BEGIN"), m.Query("SET LOCAL work_mem = '7MB'"))
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
+def test_cursors_and_settings_outlive_a_definition_and_rollback_undoes_it(client: Client, level: str) -> None:
+    client.say(m.Query(f"BEGIN ISOLATION LEVEL {level}"), m.Query("SET LOCAL work_mem = '7MB'"))
     client.say(m.Query("DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id"), m.Query("FETCH c"))
-    assert client.say(m.Query("CREATE TABLE u (a SERIAL)")) == "N(01000) C(CREATE TABLE) ZT"
+    assert client.say(m.Query("CREATE TABLE u (a SERIAL)")) == "C(CREATE TABLE) ZT"
     assert client.say(m.Query("FETCH c")) == "T D(2) C(FETCH 1) ZT"
     assert client.say(m.Query("SHOW work_mem")) == "T D(7MB) C(SHOW) ZT"
     assert client.say(m.Query("INSERT INTO u VALUES (1)")) == "C(INSERT 0 1) ZT"
-    assert client.say(m.Query("DROP TABLE u")) == "E(25001) ZE"
+    assert client.say(m.Query("DROP TABLE t")) == "C(DROP TABLE) ZT"
     assert client.say(m.Query("ROLLBACK")) == "C(ROLLBACK) ZI"
-    assert client.say(m.Query("SELECT count(*) FROM u")) == "T D(0) C(SELECT 1) ZI"
-
-
-@pytest.mark.parametrize(
-    "before",
-    [
-        "SAVEPOINT a",
-        "SELECT * FROM t WHERE id = 1 FOR UPDATE",
-        "SELECT pg_advisory_xact_lock(1)",
-        "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT id FROM t",
-        "SET TRANSACTION READ ONLY",
-    ],
-)
-def test_a_definition_ends_no_transaction_that_would_be_missed(client: Client, before: str) -> None:
-    client.say(m.Query("BEGIN"), m.Query(before))
-    assert client.say(m.Query("CREATE TABLE u (a INTEGER)")) == "E(25001) ZE"
+    assert client.say(m.Query("SELECT count(*) FROM t")) == "T D(3) C(SELECT 1) ZI"
+    assert client.say(m.Query("FROM u"), m.Query("SELECT nextval('u_a_seq')")) == "E(42P01) ZI E(42704) ZI"
 
 
 def test_a_transaction_in_which_a_definition_fails_has_failed(client: Client) -> None:
@@ -497,11 +481,12 @@ def test_reads_that_must_see_the_same_are_one_transaction(
     assert sum(sql.startswith("BEGIN") for sql in node.sent) == begun
 
 
-def test_on_a_replica_a_definition_leaves_a_transaction_that_has_only_read(replica: Client) -> None:
+def test_on_a_replica_definitions_are_part_of_the_transaction(replica: Client) -> None:
     assert replica.say(m.Query("BEGIN"), m.Query("SELECT count(*) FROM t")).endswith("ZT")
-    assert replica.say(m.Query("CREATE TABLE u (a INTEGER)")) == "N(01000) C(CREATE TABLE) ZT"
+    assert replica.say(m.Query("CREATE TABLE u (a INTEGER)")) == "C(CREATE TABLE) ZT"
     assert replica.say(m.Query("INSERT INTO u VALUES (1)")) == "C(INSERT 0 1) ZT"
-    assert replica.say(m.Query("DROP TABLE u")) == "E(25001) ZE"
+    assert replica.say(m.Query("SELECT count(*) FROM u")) == "T D(1) C(SELECT 1) ZT"
+    assert replica.say(m.Query("ROLLBACK"), m.Query("FROM u")) == "C(ROLLBACK) ZI E(42P01) ZI"
 
 
 def test_on_a_replica_statements_are_prepared_and_their_parameters_known(replica: Client) -> None:

@@ -6,6 +6,7 @@ Leaves to others: the change itself, which runs as it does outside of a transact
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -13,7 +14,7 @@ from functools import partial
 
 from ....catalog import model
 from ....catalog.model import Catalog
-from ....catalog.uncommitted import Level, Uncommitted
+from ....catalog.uncommitted import Level, Uncommitted, is_confined
 from ....errors import InternalError, NotSupportedError
 from ....gateway.gateway import Gateway
 from ....sql.classify import StatementKind
@@ -30,7 +31,7 @@ from .undoing import CatalogUndo, uncommitted_of
 def in_transaction(context: Context, transaction: Transaction, statement: Statement) -> Iterator[None]:
     """While a statement of an open transaction changes definitions, with the write lock. Raises errors.Error."""
     gateway, defining = context.gateway, context.connections.transactions.definitions
-    gateway.transactions.definitions = gateway.shared(CatalogUndo)
+    gateway.transactions.definitions = undo = gateway.shared(CatalogUndo)
     defining.lock(transaction)
     if statement.kind is StatementKind.CREATE_TABLE:
         check_seen(context, transaction, statement)
@@ -43,6 +44,10 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
         sequences = gateway.sequences.as_drawn() if ends_sequences else gateway.catalog.sequences
         with defining.alone(transaction), gateway.catalogs.watched(partial(_with_lost, gateway, sequences)):
             yield
+    # At other levels it is the catalog's lock that keeps what the transaction has read as it is.
+    if transaction.isolation.sees_anew and is_confined(gateway.catalog):
+        undo.defined_at = time.monotonic()
+        defining.share(transaction)
 
 
 def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:

@@ -9,25 +9,32 @@ A sequence that was changed or dropped goes on where it was then; of others no v
 from __future__ import annotations
 
 import contextvars
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import replace
 
 from ....catalog.model import REFERENCE_SHARD, Catalog, Sequence
 from ....catalog.uncommitted import Image, Key, Level, Uncommitted
-from ....errors import Error, SerializationError
+from ....errors import SerializationError
 from ....gateway.composed import Composed
 from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
 from ....gateway.showing import show_change
 from ....shards.definitions import last_committed, note_committed
+from ....storage import interruption
 from ....testing import crashpoints
 from ....transactions.transaction import Transaction
 from ....transactions.writer import ShardWriter
+from ...switches import MovedError
 from ..objects import finish_logs
 from ..shard_changes import change_shards, redo
 from ..tables import sweep, without_tables
 from .images import dropping_copies, is_as_taken, restoring, with_copy
+
+_NEXT_S = 0.25
+"""The statements of a migration follow each other sooner than this."""
+_STEP_S = 0.005
 
 
 class CatalogUndo:
@@ -35,6 +42,20 @@ class CatalogUndo:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
+        self.defined_at = 0.0
+        """When a transaction has last changed definitions, by the monotonic clock."""
+
+    def make_way(self) -> None:
+        """As in `Undo`. The next change waits for who has written, who may come to wait for the last: a deadlock."""
+        while self._gateway.catalog.uncommitted is not None and time.monotonic() < self.defined_at + _NEXT_S:
+            interruption.check()
+            time.sleep(_STEP_S)
+
+    def check_admitted(self, version: int) -> None:
+        """As in `Undo`."""
+        catalog = self._gateway.catalog
+        if catalog.uncommitted is not None and catalog.version != version:
+            raise MovedError
 
     @contextmanager
     def committing(self, transaction: Transaction, writer: ShardWriter) -> Iterator[None]:

@@ -1,4 +1,4 @@
-"""Definitions are part of transactions: what ROLLBACK leaves is what was, what COMMIT leaves is what each does alone."""
+"""Definitions are part of transactions: ROLLBACK leaves what was, COMMIT what each of them leaves alone."""
 
 from __future__ import annotations
 
@@ -184,3 +184,26 @@ def test_what_cannot_be_undone_or_handed_over_is_refused(session: Session) -> No
     run(session, "DROP MACRO twice", "BEGIN")
     error = error_of(session, "DROP TABLE notes")  # Its index calls the macro.
     assert (error.sqlstate, "twice" in error.detail) == ("25001", True)
+
+
+@pytest.mark.parametrize("level", LEVELS[::2])
+def test_what_it_has_made_beside_the_database_goes_with_it(session: Session, level: str) -> None:
+    listed = "SELECT table_name FROM information_schema.tables WHERE table_catalog <> 'memory' ORDER BY 1"
+    run(
+        session,
+        "ATTACH ':memory:' AS side",
+        "CREATE TEMP TABLE a (x INTEGER)",
+        f"BEGIN ISOLATION LEVEL {level}",
+    )
+    run(session, "INSERT INTO kinds VALUES ('c')", "CREATE TABLE side.b AS FROM kinds", "SAVEPOINT s")
+    run(
+        session,
+        "CREATE TEMP TABLE IF NOT EXISTS a (x INTEGER)",
+        "CREATE TEMP VIEW c AS FROM a",
+        "ROLLBACK TO s",
+    )
+    assert (rows(session, listed), rows(session, "SELECT count(*) FROM side.b")) == ([("a",), ("b",)], [(3,)])
+    run(session, "CREATE TEMP MACRO d() AS TABLE FROM a", "ALTER TABLE a ADD y INTEGER")
+    assert [notice.sqlstate for notice in session.take_notices()] == ["01000"]
+    run(session, "ROLLBACK", "CREATE TEMP MACRO d() AS TABLE FROM a")
+    assert rows(session, listed) == [("a",)]
