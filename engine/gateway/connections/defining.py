@@ -187,7 +187,7 @@ class Defining:
 
     @contextmanager
     def committing(self, transaction: Transaction) -> Iterator[None]:
-        """While the transaction commits: what it has defined stays if it does. Raises errors.Error."""
+        """While the transaction commits, or is prepared: what it has defined stays if it does. Raises errors.Error."""
         if not self._levels:
             yield
             return
@@ -198,7 +198,7 @@ class Defining:
             yield
 
     def settle(self, *, waits: bool = True) -> None:
-        """The transaction has ended: keep or undo what it has defined. What fails now, the next change tries again.
+        """Keep or undo what the transaction has defined, unless it is prepared. What fails, the next change tries.
 
         waits: False if another thread than the session's has ended it, which has other things to do.
         """

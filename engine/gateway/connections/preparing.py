@@ -45,19 +45,18 @@ class Preparing:
                     "a transaction cannot be prepared in which TRUNCATE has restarted sequences",
                     hint="Leave out RESTART IDENTITY, and restart them by ALTER SEQUENCE.",
                 )
-            if transaction.defines:
-                raise NotSupportedError(
-                    "a transaction cannot be prepared that has changed definitions",
-                    hint="Change them in a transaction of their own.",
-                )
-            own.leave()
+            with own.definitions.committing(transaction):
+                own.leave()
         except BaseException:
             with suppress(Error):
                 own.roll_back()
             if prepared is not None:
                 own.shared.prepared.give_up(prepared)
             raise
-        self._keep(prepared, owner)
+        try:
+            self._keep(prepared, owner)
+        finally:
+            own.definitions.settle()
         return True
 
     def _keep(self, prepared: Prepared, owner: Owner) -> None:
@@ -105,6 +104,9 @@ class Preparing:
                 # In a cluster the replay commits it if it is committed after all.
                 prepared.is_lost = own.shared.cluster_log is not None and not error.outcome_known
                 raise
+        if own.shared.definitions is not None:
+            with suppress(Error):  # The next change tries again.
+                own.shared.definitions.settle()
         if not commits:
             own.shared.count("rolled back")
 

@@ -15,6 +15,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...storage import duck
 from ...storage.directory import DataDirectory
+from ...transactions.transaction import State
 from ...types import quote_identifier
 from .dropped_indexes import drop_everywhere
 from .shard_changes import redo
@@ -44,12 +45,17 @@ def recover(gateway: Gateway, directory: DataDirectory) -> None:
 
 def settle_definitions(gateway: Gateway) -> None:
     """Keep or undo what a transaction had defined that is no more. What fails now, the next change tries again."""
-    if gateway.catalog.uncommitted is not None:
-        gateway.transactions.definitions = definitions = gateway.shared(CatalogUndo)
-        try:
-            definitions.end()
-        except Error as error:
-            log.warning("definitions that were not committed cannot be undone yet: %s", error.message)
+    uncommitted = gateway.catalog.uncommitted
+    if uncommitted is None:
+        return
+    gateway.transactions.definitions = definitions = gateway.shared(CatalogUndo)
+    transaction = gateway.transactions.active.get(uncommitted.transaction)
+    if transaction is not None and transaction.state is State.PREPARED:
+        return
+    try:
+        definitions.end()
+    except Error as error:
+        log.warning("definitions that were not committed cannot be undone yet: %s", error.message)
 
 
 def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:

@@ -119,9 +119,7 @@ def test_repeatable_read_goes_back_to_savepoints(session: Session, other: Sessio
     assert error_of(session, TOTAL).sqlstate == "40001"
 
 
-def test_others_change_what_it_has_left_alone(
-    database: Database, session: Session, other: Session
-) -> None:
+def test_others_change_what_it_has_left_alone(database: Database, session: Session, other: Session) -> None:
     run(session, "CREATE TABLE child (t INTEGER REFERENCES t)", "CREATE TABLE grand (id INTEGER PRIMARY KEY)")
     run(session, "BEGIN", "ALTER TABLE child DROP CONSTRAINT child_t_fkey", "CREATE TABLE fresh AS FROM u")
     run(other, "INSERT INTO u VALUES (1)", "BEGIN", "INSERT INTO u VALUES (2)", "COMMIT")
@@ -131,12 +129,12 @@ def test_others_change_what_it_has_left_alone(
     run(session, "SAVEPOINT s", "DELETE FROM u", "DROP TABLE fresh")
     assert error_of(other, "INSERT INTO u VALUES (3)").sqlstate == "55P03"
     run(session, "ROLLBACK TO s")
-    with Beside(database, "DROP TABLE grand") as defining:
+    with Beside(database, "CREATE VIEW v AS FROM grand") as defining:
         until(lambda: is_waiting(database))
-        run(other, "INSERT INTO u VALUES (3)")  # It does not queue behind that.
+        run(other, "INSERT INTO grand VALUES (3)")  # It does not queue behind that.
         run(session, "ROLLBACK")
         assert defining.rows() == []
-    assert rows(other, "FROM u ORDER BY t") == [(1,), (2,), (3,)]
+    assert rows(other, "FROM u UNION ALL FROM v ORDER BY 1") == [(1,), (2,), (3,)]
 
 
 def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(

@@ -175,13 +175,10 @@ def test_export_has_what_the_transaction_sees(session: Session, tmp_path: Path) 
         assert rows(other.session(), "SELECT count(*) FROM fresh") == [(10,)]
 
 
-def test_what_cannot_be_undone_or_handed_over_is_refused(session: Session) -> None:
+def test_what_cannot_be_undone_is_refused(session: Session) -> None:
     run(session, "BEGIN READ ONLY")
     assert error_of(session, CHANGES[0]).sqlstate == "25006"
-    run(session, "ROLLBACK", "BEGIN", CHANGES[0])
-    assert error_of(session, "PREPARE TRANSACTION 'p'").sqlstate == "0A000"
-    assert seen(session) == alone(0)
-    run(session, "DROP MACRO twice", "BEGIN")
+    run(session, "ROLLBACK", "DROP MACRO twice", "BEGIN")
     error = error_of(session, "DROP TABLE notes")  # Its index calls the macro.
     assert (error.sqlstate, "twice" in error.detail) == ("25001", True)
 

@@ -113,3 +113,21 @@ def test_a_transaction_that_is_ended_from_outside_is_undone_at_once(
     until(lambda: database.catalog.uncommitted is None)
     assert error_of(session, "COMMIT").sqlstate == "25P03"
     assert (seen(session), left_over(database)) == (before, [])
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
+def test_prepared_by_name_it_outlives_the_process(
+    made: tuple[Path, dict, dict], tmp_path: Path, end: str
+) -> None:
+    path = shutil.copytree(made[0], tmp_path / "db")
+    with Database.open(path) as database:
+        session = database.session()
+        run(session, "BEGIN", *CHANGES, "PREPARE TRANSACTION 'p'", "SET lock_timeout = '10ms'")
+        assert error_of(session, "FROM people").sqlstate == "55P03"
+        shutil.copytree(path, tmp_path / "crashed")
+    with Database.open(tmp_path / "crashed") as database:
+        session = database.session()
+        run(session, "SET lock_timeout = '10ms'")
+        assert error_of(session, "FROM people").sqlstate == "55P03"
+        run(session, f"{end} PREPARED 'p'")
+        assert (left_over(database), seen(session)) == ([], made[2 if end == "COMMIT" else 1])
