@@ -121,8 +121,8 @@ _HANDLERS: dict[StatementKind, _Handler] = {
 }
 
 
-_OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.CREATE_TABLE, StatementKind.SETTING})
-"""Statements besides queries and changes in whose texts DuckDB finds the gateway's views."""
+_OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
+"""Statements besides queries, changes and definitions in whose texts DuckDB finds the gateway's views."""
 _SEE_NOTHING = frozenset({StatementKind.TRANSACTION, StatementKind.EMPTY})
 _MANY = 1 << 30
 _GONE_TO_GROUPS = "a table of the statement is over groups by now"
