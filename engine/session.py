@@ -29,7 +29,7 @@ from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
 from .running import dispatch
 from .running.changing.handing_in import handed_in
-from .running.configuring import on_commit, profiling
+from .running.configuring import on_commit, paths, profiling
 from .running.context import Context
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from .planner.plan import Plan
     from .resolving.resolver import Resolver
     from .running.describing import Described
+    from .sql.search_path import SearchPath
     from .transactions.transaction import Transaction
 
 _ASKS = re.compile(r"(?i)current_s(?:chemas|etting)")
@@ -220,6 +221,12 @@ class Session:
 
             self._resolver = Resolver(context, self._before_asking)
         return self._resolver.resolved(sql, only_names=only_names)
+
+    def use(self, path: SearchPath | None) -> None:
+        """Have names mean what a path says, whether its schemas are there or not. Raises errors.Error."""
+        if path is not self.context.search_path:
+            self._set_aside()
+            paths.take_path(self.context, path)
 
     def _before_asking(self) -> None:
         """The catalog and the connection to the gateway are about to be asked what is there."""

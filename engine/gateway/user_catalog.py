@@ -34,6 +34,8 @@ SEARCH_PATH = f"memory.main,{SCHEMA}"
 
 KEPT = "duckraft_kept"
 """The variable of a session's connections with the settings that duckraft keeps in DuckDB's place, by their names."""
+SEARCHED = "searched schemas"
+"""One more entry of it, where the session has a search path: their folded names, with commas between them."""
 
 _IS_OURS = (
     "(starts_with(database_name, 'duckraft_') OR (database_name = 'memory' AND (schema_name = 'duckraft'"

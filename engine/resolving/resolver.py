@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 
 from ..dialects.edits import Edit, edited
 from ..dialects.translation import Translation, translation_of
@@ -15,6 +16,7 @@ from ..errors import Error
 from ..running.configuring import kept
 from ..running.context import Context
 from ..sql.classify import StatementKind, classify
+from ..sql.dialect import Dialect
 from ..sql.lexer import Kind, Lexeme, significant
 from ..sql.names import folded
 from ..sql.search_path import SearchPath
@@ -30,9 +32,19 @@ _ROWS = re.compile(
     r"""(?isx) \s*insert\s [^'(]*+ (?:\([^'()]*+\)\s*)? (?<![\w"]) values\s*+
         (?: \( (?:[\s\d.,+-]++ (?<!--) | '[^'\\]*+' | \$\d++ | \? | null | true | false)*+ \) [\s,;]*+ )++"""
 )
-_REMEMBERED_ITEMS = 256
+_REMEMBERED = 256
+_LONG = 4096
 _KEPT_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
 _DISTINCT_ON = re.compile(r"on\s*\(", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class _Resolved:
+    """What came of a text. has_names: whether that depends on what the catalog has."""
+
+    translation: Translation | None
+    has_names: bool
+    circumstances: tuple[object, ...]
 
 
 class Resolver:
@@ -45,6 +57,8 @@ class Resolver:
         self._context = context
         self._prepare = prepare
         self._known = Known(context)
+        self._texts: dict[tuple[str, bool], _Resolved] = {}
+        self._has_names = False
         self._aliases: dict[str, str] = {}
         """What must follow a column of a SELECT for it to keep its name, by its text."""
 
@@ -55,10 +69,38 @@ class Resolver:
         session stays, for a dialect that answers that in its own way.
         """
         try:
-            return translation_of(sql, self._edits(sql, only_names=only_names))
+            known = self._texts.get((sql, only_names))
+            if known is not None and known.has_names:
+                self._prepare()
+            if known is None or known.circumstances != self._circumstances():
+                known = self._anew(sql, only_names=only_names)
+            return known.translation
         except Error as error:
             self._context.connections.transactions.fail(error)
             raise
+
+    def _circumstances(self) -> tuple[object, ...]:
+        """All on which it depends what comes of a text."""
+        context, gateway = self._context, self._context.gateway
+        settings = kept.values(context)
+        return (
+            context.search_path,
+            context.dialect,
+            context.temporaries,
+            settings,
+            gateway.catalog.version,
+            gateway.names_epoch,
+        )
+
+    def _anew(self, sql: str, *, only_names: bool) -> _Resolved:
+        self._has_names, circumstances = False, self._circumstances()
+        translation = translation_of(sql, self._edits(sql, only_names=only_names))
+        known = _Resolved(translation, self._has_names, circumstances)
+        if len(sql) <= _LONG:
+            if len(self._texts) >= _REMEMBERED:
+                self._texts.clear()
+            self._texts[sql, only_names] = known
+        return known
 
     def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:
         path = self._context.search_path or SearchPath()
@@ -76,7 +118,8 @@ class Resolver:
             edits += self._of_names(lexemes, path, head, found)
         if not only_names and not _is_kept_as_text(lexemes, head):
             edits += asking.answers(lexemes, path, values)
-        edits += list(self._names_of_columns(sql, found.items, edits))
+        if self._context.dialect is Dialect.DUCKDB:  # The other one calls columns by the last parts of names.
+            edits += list(self._names_of_columns(sql, found.items, edits))
         case = values.get("preserve_identifier_case")
         return edits if case is None else [*_in_case(lexemes, case.text, edits), *edits]
 
@@ -85,6 +128,7 @@ class Resolver:
             return []
         if lexemes[0].upper == "SHOW" and not head.used and _is_ours(lexemes):
             return []
+        self._has_names = True
         self._prepare()
         edits = list(Qualifier(path, self._known, head).edits(found.names))
         for query in found.queries:
@@ -103,7 +147,7 @@ class Resolver:
 
     def _alias(self, item: str) -> str:
         if item not in self._aliases:
-            if len(self._aliases) >= _REMEMBERED_ITEMS:
+            if len(self._aliases) >= _REMEMBERED:
                 self._aliases.clear()
             with self._context.gateway.asking(about_rows=False) as connection:
                 name = _name_of_column(connection, item)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from ...errors import DataError, Notice
 from ...gateway.gateway import Gateway
-from ...gateway.user_catalog import KEPT
+from ...gateway.user_catalog import KEPT, SEARCHED
 from ...sql.search_path import SearchPath, names_in_path
 from ...storage import duck
 from ...types import quote_string
@@ -135,6 +135,8 @@ def show(context: Context) -> None:
     path = context.search_path or SearchPath()
     shown = {name: value.text for name, value in values(context).items()}
     shown |= {"search_path": str(path), "schema": path.current.schema}
+    if context.search_path is not None:
+        shown[SEARCHED] = ",".join(place.schema.lower() for place in path.searched)
     sql = f"SET VARIABLE {KEPT} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
     duck.execute(context.connections.gateway, sql, [shown])
     context.connections.repeat_on_shards(KEPT, sql, [shown])

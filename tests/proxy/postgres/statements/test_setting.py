@@ -150,7 +150,6 @@ def test_a_setting_fails_in_a_transaction_that_has_failed(client: Client) -> Non
         ("SET standard_conforming_strings = off", "0A000"),
         ("SET bytea_output = escape", "0A000"),
         ("SET IntervalStyle = iso_8601", "0A000"),
-        ("SET search_path = sales", "0A000"),
         ("SET server_version = '17'", "55P02"),
         ("SHOW my.unknown", "42704"),
         ("SET jit off", "42601"),
