@@ -6,6 +6,7 @@ Leaves to others: which calls mean them (`dialects/additions`). What DuckDB has 
 
 from __future__ import annotations
 
+from ..gateway.user_catalog import KEPT, SEARCHED
 from ..sql.full_names import with_full_names
 from .contents import DATABASE
 from .layout import INFORMATION
@@ -37,12 +38,22 @@ def _of_function(column: str) -> str:
 
 _PLAIN = "replace(regexp_replace(lower(CAST(the_name AS VARCHAR)), '\\s*[.]\\s*', '.', 'g'), '\"', '')"
 _OF_DATABASE = f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
+_SEARCHED = f"string_split(CAST(getvariable('{KEPT}') AS MAP(VARCHAR, VARCHAR))['{SEARCHED}'], ',')"
+_IN_PATH = f"list_position({_SEARCHED}, split_part(duckraft_other, '.', 1))"
+_IS_VISIBLE = (
+    f"CASE WHEN {_SEARCHED} IS NULL OR duckraft_space = 'pg_catalog' THEN duckraft_visible"
+    f" ELSE {_IN_PATH} IS NOT NULL END"
+)
+"""Whether the session's search path has the schema of a relation."""
 _IS_RELATION = (
     f"(CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR) OR {_OF_DATABASE} ="
     f" lower(duckraft_space || '.' || duckraft_plain) OR {_OF_DATABASE} = duckraft_other"
-    f" OR (duckraft_visible AND {_PLAIN} = lower(duckraft_plain)))"
+    f" OR ({_IS_VISIBLE} AND {_PLAIN} = lower(duckraft_plain)))"
 )
-_RELATION = f"(SELECT min(duckraft_oid) FROM {S}.look_relations WHERE {_IS_RELATION})"
+_RELATION = (
+    f"(SELECT arg_min(duckraft_oid, (coalesce({_IN_PATH}, 0), duckraft_oid)) FROM {S}.look_relations"
+    f" WHERE {_IS_RELATION})"
+)
 _BYTES = f"coalesce((SELECT min(duckraft_bytes) FROM {S}.look_relations WHERE {_IS_RELATION}), 0)"
 _TYPE = (
     f"(SELECT min(duckraft_type) FROM {S}.look_type_spellings WHERE CAST(duckraft_type AS VARCHAR) ="
@@ -261,10 +272,10 @@ MACROS: dict[str, Macro] = {
     "current_schemas": (
         (
             "the_home, the_implicit",
-            "CASE WHEN the_implicit THEN ['pg_catalog', the_home] ELSE [the_home] END",
+            "CASE WHEN the_implicit THEN list_concat(['pg_catalog'], the_home) ELSE the_home END",
         ),
     ),
-    "current_schema": (("the_home", "the_home"),),
+    "current_schema": (("the_home", "the_home[1]"),),
     "current_database": (("", f"{S}.database_name()"),),
     "pg_table_size": (("the_name", _BYTES),),
     "pg_relation_size": (("the_name", _BYTES), ("the_name, fork", _BYTES)),
@@ -360,7 +371,7 @@ _SEEN_BY_ALL = [
     "ts_template",
     "statistics_obj",
 ]
-_SEEN_IN_PATH = {"table": "relations", "type": "types", "function": "functions"}
+_SEEN_IN_PATH = {"type": "types", "function": "functions"}
 _OF_PRIVILEGES = [
     "column",
     "schema",
@@ -378,7 +389,7 @@ RELATION_CHECKS = frozenset({"has_table_privilege", "has_any_column_privilege"})
 """What is asked of a user, or without a first argument of whoever asks."""
 
 OF_HOME = frozenset({"current_schema", "current_schemas"})
-"""What takes the name of the schema in which names without one are looked for before its other arguments."""
+"""What takes a list of the schemas in which names without one are looked for before its other arguments."""
 
 _NULL_OF_SOME = [
     "pg_get_triggerdef",
@@ -405,6 +416,12 @@ _NULL_OF_NONE = [
 ]
 
 MACROS |= {f"pg_{kind}_is_visible": (("a", "true"),) for kind in _SEEN_BY_ALL}
+MACROS["pg_table_is_visible"] = (
+    (
+        "the_oid",
+        f"coalesce((SELECT bool_or({_IS_VISIBLE}) FROM {S}.look_relations WHERE duckraft_oid = the_oid), false)",
+    ),
+)
 MACROS |= {
     f"pg_{kind}_is_visible": (
         ("the_oid", f"coalesce({_looked_up('visible', table, 'duckraft_oid = the_oid')}, false)"),

@@ -357,6 +357,8 @@ class Backend:
         except Error as error:
             if prepared.translation is not None:
                 prepared.translation.relocate(error)
+            if prepared.resolution is not None:
+                prepared.resolution.relocate(error)
             if prepared.written is not None:
                 raise prepared.written.told(error) from None
             raise
@@ -525,6 +527,7 @@ class Backend:
         if known is None:
             what = f'prepared statement "{name}"' if name else "unnamed prepared statement"
             raise ProgrammingError(f"{what} does not exist", sqlstate="26000")
+        known = self._statements[name] = self._preparer.renewed(known)
         return known
 
     def _portal(self, name: str) -> Portal:

@@ -78,6 +78,7 @@ def lookup_series(series: Sequence[messages.Message], state: ClientState) -> Loo
     number = prepared.lookup.shard(key)
     if (
         number is None
+        or prepared.path is not state.session.context.search_path
         or shape.encoder.wants_arrow
         or not state.session.begin_lookup(prepared.lookup, prepared.text)
     ):

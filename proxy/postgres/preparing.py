@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
@@ -44,6 +45,7 @@ from .written import KnownTexts, Written
 if TYPE_CHECKING:
     from duckraft.engine.dialects.translation import Translation
     from duckraft.engine.planner.lookup import Lookup
+    from duckraft.engine.sql.search_path import SearchPath
 
 _CHANGES = frozenset(
     {
@@ -124,6 +126,10 @@ class Prepared:
     lookup: Lookup | None = None
     translation: Translation | None = None
     written: Written | None = None
+    source: str = ""
+    """The client's text. `resolution` has made `sql` of it, when the session's search path was `path`."""
+    path: SearchPath | None = None
+    resolution: Translation | None = None
     may_repeat: bool = True
 
     @property
@@ -146,6 +152,28 @@ class Preparer:
         """Look at one statement. Raises errors.Error if parameters are open and it could not run."""
         if self._is_console:
             return self._prepare_admin(sql)
+        context = self._state.session.context
+        path, resolution = context.search_path, self._state.session.resolution(sql, only_names=True)
+        with nullcontext() if resolution is None else resolution.positions():
+            prepared = self._prepare(sql if resolution is None else resolution.text, declared)
+        prepared.source, prepared.path, prepared.resolution = sql, path, resolution
+        return prepared
+
+    def renewed(self, prepared: Prepared) -> Prepared:
+        """The statement with what its names mean now: a search path counts when it runs. Raises errors.Error."""
+        session = self._state.session
+        if self._is_console or (prepared.path is None and session.context.search_path is None):
+            return prepared
+        if session.resolution(prepared.source, only_names=True) == prepared.resolution:
+            prepared.path = session.context.search_path
+            return prepared
+        anew = self.prepare(prepared.source, prepared.types)
+        if prepared.described is not None and prepared.described.columns and prepared.own is None:
+            self.describe(anew)
+            check_columns(prepared, self.known_columns(anew) or ())
+        return anew
+
+    def _prepare(self, sql: str, declared: Sequence[int]) -> Prepared:
         short = with_first_row(sql)
         if len(sql) >= LONG and (short is None or _LONG_NUMBER.search(sql)):
             listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
@@ -153,7 +181,7 @@ class Preparer:
                 return Prepared(sql, sql, listed.kind, listed.types, listed)
         if short is not None and ZONED.search(sql) is None:
             # What other rows of literals can change is looked at in the whole text, and nothing else.
-            one = self.prepare(short, declared)
+            one = self._prepare(short, declared)
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
             if is_as_written and self._texts.written(self._state.session, sql, one.kind) is None:
                 return replace(one, sql=sql, text=sql)

@@ -128,6 +128,7 @@ def _rewritten(context: Context, sql: str) -> str:
             gateway.has_macro,
             partial(_time_zone, context),
             database,
+            context.search_path,
         ),
     )
     if found is not sql and is_about_catalog(found):

@@ -27,6 +27,7 @@ from ...pg_catalog.contents import HOME
 from ...pg_catalog.functions import INFORMATION_MACROS, MACROS, OF_HOME, RELATION_CHECKS, TABLE_MACROS
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ...sql.search_path import SearchPath
 from ...types import quote_identifier, quote_string
 from ..edits import Edit, commas, edited, folded_at, text_at
 from . import bytea
@@ -53,7 +54,7 @@ class Meaning:
 
     user: who asks. has_public: whether the user has made a schema `public`. process: the number of the session.
     has_schema, has_macro: whether the user has made a schema or a macro of this name. time_zone: gives the session's.
-    database: its name.
+    database: its name. path: the session's search path, if it has set one.
     """
 
     user: str
@@ -63,6 +64,16 @@ class Meaning:
     has_macro: Callable[[str], bool] = lambda _: False
     time_zone: Callable[[], str] = lambda: "UTC"
     database: str = MAIN
+    path: SearchPath | None = None
+
+    @property
+    def schemas_sql(self) -> str:
+        """A list of the schemas that are searched."""
+        names = ["main"] if self.path is None else [place.schema for place in self.path.places]
+        shown = [
+            self.home if name == "main" else name for name in names if name == "main" or self.has_schema(name)
+        ]
+        return f"CAST([{', '.join(map(quote_string, shown))}] AS VARCHAR[])"
 
     @property
     def home(self) -> str:
@@ -178,7 +189,7 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
         and before.upper() != "AS"
         and follows != "."
     ):
-        argument = quote_string(meaning.home) if name in OF_HOME else ""
+        argument = meaning.schemas_sql if name in OF_HOME else ""
         yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.{_WITHOUT_PARENTHESES[name]}({argument})")
     return index + 1
 
@@ -205,9 +216,7 @@ def _implied(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Iterator[Ed
         sequence = lexemes[index + 2]
         yield Edit(sequence.start, sequence.end, _IN_HOME.sub("'main.", sequence.text))
     if name in OF_HOME:
-        yield Edit(
-            place, place, quote_string(meaning.home) + (", " if closing > index + 2 else ""), closes=True
-        )
+        yield Edit(place, place, meaning.schemas_sql + (", " if closing > index + 2 else ""), closes=True)
     elif name == "pg_backend_pid":
         yield Edit(place, place, str(meaning.process), closes=True)
     elif full and len(commas(lexemes, index + 1, closing)) + 1 < full:

@@ -9,7 +9,7 @@ Leaves to others: which values a setting takes (`known_settings.py`), how statem
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -19,11 +19,13 @@ from duckraft.engine.gateway.own_settings import OWN
 from duckraft.engine.storage import duck
 from duckraft.engine.types import quote_string
 
+from . import search_path
 from .known_settings import KNOWN, invalid
 
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
     from duckraft.engine.session import Session
+    from duckraft.engine.sql.search_path import SearchPath
 
 TIME_ZONE = "TimeZone"
 SEARCH_PATH = "search_path"
@@ -41,8 +43,6 @@ OF_DUCKDB = (LOCAL_SETTINGS - _PATHS) | {
 }
 """Settings of DuckDB's that change answers. Some it sets for the whole instance, unless it is told SESSION."""
 _DEFAULT_PATH = '"$user", public'
-_HOME = frozenset({"", "public", "main", "$user", "pg_catalog", "information_schema"})
-"""The elements of search paths that all mean the one that is in force."""
 _OFFSET = re.compile(
     r"(?:(?P<posix>[A-Za-z]{3,}|<[^>]+>)\s*)?(?P<sign>[+-]?)(?P<hours>\d{1,2})(?::?(?P<minutes>\d\d))?"
 )
@@ -106,6 +106,8 @@ class SessionSettings:
         self._after: dict[str, str] = {}
         """What each will be when it commits."""
         self._reported: dict[str, None] = {}
+        self._path: SearchPath | None = None
+        """What the value of `search_path` came to; DuckDB's USE gives the session another."""
         self._start = {name.lower(): self._checked(name, value) for name, value in start.items()}
         self._values.update(self._start)
         self._waiting.update((name, value) for name, value in self._start.items() if self._is_engines(name))
@@ -124,6 +126,8 @@ class SessionSettings:
             return self._of_transaction(folded)
         if folded in OWN and folded not in self._waiting:
             return self._session().context.own_settings.get(folded, OWN[folded].default)
+        if folded == SEARCH_PATH and (path := self._session().context.search_path) is not self._path:
+            return _DEFAULT_PATH if path is None else ", ".join(map(str, dict.fromkeys(path.searched)))
         if folded in self._values:
             return self._values[folded]
         return None if "." in folded else self._default(folded)
@@ -141,7 +145,11 @@ class SessionSettings:
 
     def reset_all(self) -> None:
         """RESET ALL. Raises errors.Error."""
-        for name in {*self._values, *(name for name in OWN if self.get(name) != OWN[name].default)}:
+        for name in {
+            SEARCH_PATH,
+            *self._values,
+            *(name for name in OWN if self.get(name) != OWN[name].default),
+        }:
             if name not in KNOWN or not KNOWN[name].fixed:
                 self.reset(name)
 
@@ -190,7 +198,13 @@ class SessionSettings:
         """The session was made: let it have what was set before. Raises errors.Error."""
         waiting, self._waiting = self._waiting, {}
         for name, value in waiting.items():
-            session.execute(_set_sql(name, value))
+            self._tell(session, name, value)
+
+    def _tell(self, session: Session, folded: str, value: str) -> None:
+        if folded == SEARCH_PATH:
+            self._path = search_path.take(session, value)
+        else:
+            session.execute(_set_sql(folded, value))
 
     def _default(self, folded: str) -> str:
         if folded in KNOWN:
@@ -224,7 +238,9 @@ class SessionSettings:
             return OWN[folded].checked(value)
         if folded in KNOWN:
             return KNOWN[folded].checked(value)
-        if "." not in folded and folded != SEARCH_PATH and folded not in OF_DUCKDB:
+        if folded == SEARCH_PATH:
+            search_path.names_of(value)
+        elif "." not in folded and folded not in OF_DUCKDB:
             raise ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
         return value
 
@@ -244,7 +260,7 @@ class SessionSettings:
 
     def _put(self, folded: str, value: str) -> None:
         if self._is_engines(folded):
-            self._session().execute(_set_sql(folded, value))
+            self._tell(self._session(), folded, value)
         changed = self._values.get(folded) != value
         self._values[folded] = value
         name = TIME_ZONE if folded == "timezone" else folded
@@ -252,13 +268,8 @@ class SessionSettings:
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
 
     def _is_engines(self, folded: str) -> bool:
-        return folded in OWN or folded in OF_DUCKDB
+        return folded in OWN or folded in OF_DUCKDB or folded == SEARCH_PATH
 
 
 def _set_sql(folded: str, value: str) -> str:
     return f"SET {'SESSION ' if folded in OF_DUCKDB else ''}{folded} = {quote_string(value)}"
-
-
-def is_home(path: Iterable[str]) -> bool:
-    """Whether a search path means the one that is in force."""
-    return all(element.lower() in _HOME for element in path)

@@ -15,7 +15,7 @@ from duckraft.engine.sql.lexer import Kind, Lexeme
 from duckraft.engine.sql.words import Words
 from duckraft.engine.types import Column, Parameters
 
-from .session_settings import OF_DUCKDB, OF_TRANSACTION, SEARCH_PATH, TIME_ZONE, is_home
+from .session_settings import OF_DUCKDB, OF_TRANSACTION, SEARCH_PATH, TIME_ZONE
 from .statement import Statement, refuse_parameters
 
 if TYPE_CHECKING:
@@ -90,6 +90,8 @@ def find_set(state: ClientState, sql: str) -> Statement | None:
     if words.take("NAMES"):
         return _set(state, "client_encoding", _values(words) if not words.at_end else None, local=local)
     if words.take("SCHEMA"):
+        if not words.take("="):
+            words.take("TO")
         return _set_path(state, _values(words), local=local)
     if words.take("CONSTRAINTS"):
         return None
@@ -132,6 +134,7 @@ def find_reset(state: ClientState, sql: str) -> Statement | None:
         words.finish()
         return Change("RESET", state.check_usable)
     name = TIME_ZONE if words.take("TIME", "ZONE") else _name(words)
+    name = SEARCH_PATH if name.lower() == "schema" else name
     if not words.at_end or not state.settings.knows(name):
         return None  # Such as RESET CLUSTER name.
     return Change("RESET", lambda: state.settings.reset(name))
@@ -165,8 +168,6 @@ def set_value(state: ClientState, name: str, value: str, *, local: bool) -> None
     if name.lower() in ("role", "session_authorization"):
         _check_role(state, [value])
         return
-    if name.lower() == SEARCH_PATH:
-        _check_path([element.strip().strip('"') for element in value.split(",")])
     state.settings.set(name, value, local=local)
 
 
@@ -185,17 +186,8 @@ def _set(state: ClientState, name: str, values: list[str] | None, *, local: bool
 
 def _set_path(state: ClientState, values: list[str] | None, *, local: bool) -> Statement:
     if values is not None:
-        _check_path(values)
         values = [f'"{value}"' if value in ("$user", "") else value for value in values]
     return _set(state, SEARCH_PATH, values, local=local)
-
-
-def _check_path(path: list[str]) -> None:
-    if not is_home(path):
-        raise NotSupportedError(
-            f'names without a schema mean those of the schema "main": "{", ".join(path)}" cannot take its place',
-            hint='Write the schema before the name, as in "sales.orders".',
-        )
 
 
 def _set_role(state: ClientState, words: Words) -> Statement:
