@@ -172,7 +172,7 @@ TABLES = (
             Shown(
                 "kind",
                 "VARCHAR",
-                "`catalog`, `rows` (of a shard), `key`, `keys` (to which foreign keys refer), `advisory`",
+                "`catalog`, `definitions` (not committed), `rows` (of a shard), `key`, `keys` (to which foreign keys refer), `advisory`",
             ),
             Shown("table_schema", "VARCHAR", "the table that is locked"),
             Shown("table_name", "VARCHAR", "the table that is locked"),
