@@ -339,6 +339,7 @@ def _sequence_to_json(sequence: Sequence) -> dict[str, Any]:
         "reserved": sequence.reserved,
         "owner": None if sequence.owner is None else list(sequence.owner),
         **({"first": sequence.first} if sequence.first is not None else {}),
+        **({"identity": sequence.identity} if sequence.identity else {}),
     }
 
 
@@ -354,6 +355,7 @@ def _sequence_from_json(value: Any) -> Sequence:
         reserved=None if value.get("reserved") is None else _field(value, "reserved", int),
         owner=None if owner is None else (owner[0], owner[1]),
         first=_field(value, "first", int) if "first" in value else None,
+        identity=_field(value, "identity", str) if "identity" in value else "",
     )
 
 

@@ -224,7 +224,8 @@ class Sequence:
 
     reserved: the last value of the block that was taken from it; a crash loses what is left of the block. None before
     the first. owner: (schema, name) of the table with which it is dropped. first: the value that comes first, where a
-    RESTART said another one than `sql`; None once a block was taken.
+    RESTART said another one than `sql`; None once a block was taken. identity: `ALWAYS` or `BY DEFAULT` if the column
+    of its owner that draws from it was GENERATED so.
     """
 
     schema: str
@@ -233,6 +234,7 @@ class Sequence:
     reserved: int | None = None
     owner: tuple[str, str] | None = None
     first: int | None = None
+    identity: str = ""
 
     @property
     def key(self) -> tuple[str, str]:

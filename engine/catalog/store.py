@@ -172,7 +172,7 @@ def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
     if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
         return FORMAT_WITH_KEYS
-    if catalog.uncommitted is not None:
+    if catalog.uncommitted is not None or any(sequence.identity for sequence in catalog.sequences):
         return FORMAT_WITH_KEYS
     is_pinned_here = any(table.is_pinned for table in catalog.tables.values())
     is_free_there = any(not one.table.is_pinned for one in catalog.grouped.values())
