@@ -383,7 +383,7 @@ def _classify_drop(lexemes: list[Lexeme]) -> Classified:
 
 def _classify_set(lexemes: list[Lexeme]) -> Classified:
     """SET TRANSACTION, CONSTRAINTS and SESSION CHARACTERISTICS are no settings, but a variable may be called so."""
-    words = [lexeme.upper for lexeme in lexemes[1:3]]
+    words = [lexeme.text if lexeme.kind is Kind.QUOTED else lexeme.upper for lexeme in lexemes[1:3]]
     if words == ["SESSION", "CHARACTERISTICS"] or (
         words[:1] in (["TRANSACTION"], ["CONSTRAINTS"]) and words[1:] != [""]
     ):
