@@ -8,12 +8,13 @@ Leaves to others: where the rows of a shard are read from, and the numbers of th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 
 from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
 from ..errors import NotSupportedError
+from ..sql.names import folded
 from ..sql.reader import Reader
 from ..types import quote_identifier
 from .analysis import Analysis, TableRef, analyse
@@ -32,14 +33,16 @@ def number_sql(shard: int, number: str) -> str:
     return f"{number} + {shard * SHARD_STEP}" if shard else number
 
 
-def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered) -> str:
+def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered, temporaries: Container[str]) -> str:
     """The statement with a subquery in the place of each table whose rowid it may mean; else the same text.
 
+    temporaries: folded names that mean a temporary table or view, which has DuckDB's own numbers or none.
     Raises NotSupportedError where the column of that subquery would show.
     """
     analysis = analyse(text, catalog, must=True)
-    refs = [] if analysis is None else _numbered_refs(analysis)
-    if analysis is None or not refs:
+    found = [] if analysis is None else _numbered_refs(analysis)
+    refs = [ref for ref in found if ref.table.key[0] != "main" or folded(ref.node.name) not in temporaries]
+    if not refs:
         return text
     edits = [(ref.start, ref.end, _subquery(ref, numbered)) for ref in refs]
     for scope in {id(_scope(ref)): _scope(ref) for ref in refs}.values():

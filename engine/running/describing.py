@@ -35,7 +35,7 @@ from .context import Context
 from .locks import TOKEN
 from .permitting import permission
 from .prepared import shard_of_target
-from .reading.row_numbers import numbered
+from .reading.row_numbers import with_rowids
 
 CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 QUERIES = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
@@ -132,7 +132,7 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     asked = without_row_locks(text) if kind is StatementKind.ROW_LOCKS else text
     asked = _without_changes(context, asked, known)
     if kind in QUERIES:
-        asked = numbered(context.gateway, context.connections, asked)
+        asked = with_rowids(context, asked)
     if statement.names_files:
         from .files.reading_files import with_readable_files
 

@@ -16,7 +16,8 @@ from .target import name_of_target
 
 CHANGES = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
 _QUERIES = ("SELECT", "FROM", "VALUES")
-_MAY_HAVE = re.compile(r"\bWITH\b.*\(.*\b(?:INSERT|UPDATE|DELETE|TRUNCATE)\b", re.IGNORECASE | re.DOTALL)
+_WITH = re.compile(r"\bWITH\b", re.IGNORECASE)
+_CHANGE = re.compile(r"\b(?:INSERT|UPDATE|DELETE|TRUNCATE)\b", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,13 +36,16 @@ class ChangeWithin:
 
 def changes_within(text: str) -> list[ChangeWithin]:
     """Those of a statement, in order."""
-    if not _MAY_HAVE.search(text):
+    first = _WITH.search(text)
+    if first is None or not _CHANGE.search(text, first.end()):
         return []
     reader = Reader(text)
     found = []
     for opening in range(1, reader.end):
         is_body = reader.symbol(opening) == "(" and reader.word(opening - 1) in ("AS", "MATERIALIZED")
-        closing = reader.closing(opening) if is_body else None
+        closing = (
+            reader.closing(opening) if is_body and reader.word(opening + 1) in (*CHANGES, "WITH") else None
+        )
         if closing is None:
             continue
         start, end = reader.lexemes[opening].end, reader.lexemes[closing].start
@@ -91,7 +95,7 @@ def common_names(statement: str) -> set[str]:
 
 def _is_change(reader: Reader, opening: int, closing: int) -> bool:
     if reader.word(opening + 1) != "WITH":
-        return reader.word(opening + 1) in CHANGES and reader.lexemes[opening + 2].kind is not Kind.SYMBOL
+        return reader.lexemes[opening + 2].kind is not Kind.SYMBOL
     words = (
         reader.word(at)
         for at in range(opening + 1, closing)

@@ -16,7 +16,7 @@ from ...system_tables.filling import fill_system_tables
 from ...types import Parameters
 from ..context import Context
 from ..reading.own_rows import changing_own
-from ..reading.row_numbers import numbered
+from ..reading.row_numbers import with_rowids
 from .temporary import is_about_temporary
 
 if TYPE_CHECKING:
@@ -110,7 +110,7 @@ def _run(
 
         def run() -> Result:
             with changing_own(context):
-                worded = statement.in_words(numbered(context.gateway, context.connections, sql))
+                worded = statement.in_words(with_rowids(context, sql))
                 return dml.run(context.gateway, context.connections, worded, parameters, targets, old_rows)
 
         result = keeping(context, targets, run, change)

@@ -32,7 +32,7 @@ from .copying import as_insert
 from .events import Event, events_of
 from .row_triggers import for_all_rows
 from .steps import Step, empty_like, into, one_transaction, passed_table
-from .temporary import is_about_temporary
+from .temporary import hides, is_about_temporary, unclear
 from .whole import exactly, wants_exact
 
 
@@ -56,6 +56,8 @@ def run_within(
             "EXPLAIN does not take a statement with changes in its WITH",
             hint="Explain each of them by itself.",
         )
+    if hides(context, statement.text):  # The steps are planned by the names of the database's tables.
+        raise unclear()
     if statement.kind is not StatementKind.CREATE_TABLE:  # Which may have clauses of ours.
         duck.parse(context.connections.gateway, statement.text)
     text = number_parameters(statement.text)

@@ -15,6 +15,9 @@ from ...sql.reader import Reader
 from ...types import quote_identifier
 from .columns import insertable_columns
 
+_ROW = '"duckraft fired"'
+_BODY = '"duckraft body"'
+
 
 def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
     """The change. rows: the table that has them."""
@@ -26,8 +29,12 @@ def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
     deleted = parse_change(body)
     if deleted is None:
         raise InternalError(f"the body of {trigger} cannot be read")
-    # As one column, so that a bare name means a column of the body's own table.
-    return _delete(deleted, body, f"(SELECT one AS {row} FROM {rows} AS one) AS duckraft_row")
+    # The row as one column, and beside it those of its columns that a bare name can mean in the body.
+    own, fired = gateway.find_table(deleted.target), gateway.find_table(trigger.table[1:])
+    taken = {row, *(column.name.lower() for column in own.columns)} if own else {row}
+    columns = fired.columns if fired and deleted.source is None else ()
+    bare = "".join(f", {quote_identifier(one.name)}" for one in columns if one.name.lower() not in taken)
+    return _delete(deleted, body, f"(SELECT {_ROW} AS {row}{bare} FROM {rows} AS {_ROW}) AS {_ROW}")
 
 
 def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
@@ -36,7 +43,7 @@ def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
     head = f"{parts.verb} {target} {'BY NAME' * parts.by_name} {listed}"
     values = _values(gateway, parts) if parts.is_values else None
     if values is None:
-        return f"{head} SELECT body.* FROM {rows}, LATERAL ({parts.query}\n) AS body"
+        return f"{head} SELECT {_BODY}.* FROM {rows}, LATERAL ({parts.query}\n) AS {_BODY}"
     # No join, which would compute `nextval` and `random` once for all rows that are alike.
     query = " UNION ALL ".join(f"SELECT {one} FROM {rows}" for one in values)
     return f"{parts.prefix}{head} {query}"

@@ -134,7 +134,7 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
     if statement.kind in _QUERIES or _takes_no_locks(sql, statement.kind):
         return stream(context, connection, sql, parameters)
     if len(one_by_one(sql)) > 1:
-        raise _unclear()
+        raise unclear()
     if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(context, sql):
         verb = statement.kind.value.upper()
         if statement.kind not in _CHANGES:
@@ -150,11 +150,12 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
             run_whole(context.connections, connection, whole, parameters, tag, returning=returning)
         )
     if statement.kind in _ANALYSED:
-        raise _unclear()
+        raise unclear()
     return None
 
 
-def _unclear() -> NotSupportedError:
+def unclear() -> NotSupportedError:
+    """That a statement is planned by names of which a temporary table has taken one."""
     return NotSupportedError(
         "a temporary table of this session has the name of a table of the database in this statement",
         hint="Give the temporary table another name: ALTER TABLE … RENAME TO …",

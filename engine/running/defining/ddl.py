@@ -12,13 +12,11 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...results.result import Result
 from ...sql.classify import StatementKind
-from ...sql.clauses import parse_create_table
 from ...sql.lexer import significant
 from ...sql.several import dropped_names
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from ..reading.row_numbers import numbered
 from .alter import alter
 from .comments import comment_on
 from .indexes import create_index, drop_index
@@ -50,7 +48,7 @@ def _run(
         gateway.sequences.note_definition(sql)
     match statement.kind:
         case StatementKind.CREATE_TABLE:
-            return create_table(gateway, connections, _numbered(gateway, connections, sql), parameters)
+            return create_table(gateway, connections, sql, parameters)
         case StatementKind.CREATE_DEFINITION:
             return create_definition(gateway, connections, statement, parameters)
         case StatementKind.CREATE_INDEX:
@@ -63,15 +61,6 @@ def _run(
             return alter(gateway, connections, sql)
         case _:
             return _drop(gateway, connections, sql, statement.object_kind, if_exists=statement.if_exists)
-
-
-def _numbered(gateway: Gateway, connections: SessionConnections, sql: str) -> str:
-    """A CREATE TABLE whose query has the rowids of the tables that it reads."""
-    parts = parse_create_table(sql) if "rowid" in sql.lower() else None
-    if parts is None or parts.query is None:
-        return sql
-    start = sql.rindex(parts.query)
-    return sql[:start] + numbered(gateway, connections, parts.query) + sql[start + len(parts.query) :]
 
 
 def _drop(

@@ -50,6 +50,7 @@ _MADE = f"""
 """
 _KINDS = {"TABLE": RELATION, "VIEW": RELATION, "SEQUENCE": RELATION, "FUNCTION": "MACRO"}
 """Under which the catalog has what statements call otherwise."""
+_BEFORE_TABLES = frozenset({"ON", "INTO", "UPDATE", "FROM", "JOIN", "USING"})
 _REPLACING = frozenset(
     {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
 )
@@ -79,7 +80,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
                 hint="duckdb_triggers() lists those that there are.",
             )
     else:
-        text = Definition(TRIGGER, table.schema, kept_name(name, table.name), _bare(sql))
+        text = Definition(TRIGGER, table.schema, kept_name(name, table.name), _bare(gateway, sql))
         made = _judged(gateway, text)
         if not same or statement.or_replace:
             gateway.catalogs.publish(gateway.catalog.with_definition(made))
@@ -118,12 +119,16 @@ def _judged(gateway: Gateway, definition: Definition) -> Definition:
     return replace(definition, needs=needs, shown=shown)
 
 
-def _bare(sql: str) -> str:
+def _bare(gateway: Gateway, sql: str) -> str:
     """A text with blanks where the name of this database qualifies another: its outline has another one."""
     lexemes = significant(sql)
-    for before, lexeme, dot in zip(lexemes, lexemes[1:], lexemes[2:], strict=False):
-        if lexeme.identifier.lower() == HOME and dot.text == "." and before.text != ".":
-            sql = sql[: lexeme.start] + " " * (dot.end - lexeme.start) + sql[dot.end :]
+    for at, lexeme in enumerate(lexemes[1:], 1):
+        is_first = lexeme.identifier.lower() == HOME and lexemes[at - 1].text != "."
+        name = (name_at(lexemes, at) or ((), at))[0] if is_first else ()
+        is_table = len(name) == 2 and lexemes[at - 1].upper in _BEFORE_TABLES
+        if is_table or (len(name) > 2 and gateway.has_schema(name[1])):
+            end = lexemes[at + 1].end
+            sql = sql[: lexeme.start] + " " * (end - lexeme.start) + sql[end:]
     return sql
 
 
@@ -150,9 +155,14 @@ def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]
     if statement.kind is StatementKind.ALTER:
         left = [_altered(one, statement.text, targets) for one in triggers]
     else:
-        left = [one for one in triggers if one.table not in targets]
-        if not any(lexeme.upper == "CASCADE" for lexeme in significant(statement.text)[-2:]):
-            _check_unneeded(left, targets)
+        others = [one for one in triggers if one.table not in targets]
+        left = others if statement.kind is StatementKind.CREATE_TABLE else triggers
+        ending = [lexeme.upper for lexeme in significant(statement.text)[-2:]]
+        if statement.kind is not StatementKind.DROP or "CASCADE" not in ending:
+            owned = [
+                one for one in gateway.catalog.sequences if one.owner and (RELATION, *one.owner) in targets
+            ]
+            _check_unneeded(others, targets | {(RELATION, *one.key) for one in owned})
     yield
     _keep(gateway, triggers_of(with_triggers(gateway.catalog, left)))
 

@@ -28,7 +28,7 @@ from ..context import Context
 from .memory import make_room
 from .own_rows import seeing_own
 from .readers import NODES, spread_of
-from .row_numbers import numbered
+from .row_numbers import with_rowids
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -54,7 +54,7 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
         # Without the planner, which takes long to import.
         return stream(context, connection, sql, parameters)
     transaction = context.connections.transactions.explicit
-    text = numbered(context.gateway, context.connections, sql)
+    text = with_rowids(context, sql)
     if text is not sql:
         with at_position(None):
             return _run_numbered(context, sql, text, parameters)
@@ -84,7 +84,7 @@ def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters)
         return _run_attached(context, made, text, parameters)
 
     def run() -> Result:
-        own = numbered(context.gateway, context.connections, sql)
+        own = with_rowids(context, sql)
         return stream(context, context.connections.gateway, own, parameters)
 
     return seeing_own(context, sql, run)

@@ -7,15 +7,32 @@ from __future__ import annotations
 
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...sql.clauses import parse_create_table
+from ..context import Context
 
 
-def numbered(gateway: Gateway, connections: SessionConnections, sql: str) -> str:
+def with_rowids(context: Context, sql: str) -> str:
     """The text that runs on the gateway's connection for a statement; the same one if it means no rowid of a table.
 
     Of a transaction that has written it is asked inside `own_rows.changing_own`. Raises errors.Error.
     """
-    if "rowid" not in sql.lower() or not gateway.catalog.tables:
+    catalog = context.gateway.catalog
+    if "rowid" not in sql.lower() or not catalog.tables:
         return sql
     from ...planner.row_numbers import with_row_numbers  # Late: it needs the planner.
 
-    return with_row_numbers(sql, gateway.catalog, connections.transactions.numbered)
+    return with_row_numbers(sql, catalog, context.connections.transactions.numbered, context.temporaries)
+
+
+def created_with_rowids(context: Context, sql: str) -> str:
+    """The same for a CREATE TABLE, which may have clauses of ours before its query."""
+    query = parse_create_table(sql).query if "rowid" in sql.lower() else None
+    if query is None:
+        return sql
+    start = sql.rindex(query)
+    return sql[:start] + with_rowids(context, query) + sql[start + len(query) :]
+
+
+def numbered(gateway: Gateway, connections: SessionConnections, sql: str) -> str:  # noqa: ARG001
+    """The text as it is, for callers that have not gone over to `with_rowids` yet."""
+    return sql

@@ -8,6 +8,7 @@ way back to a savepoint.
 
 from __future__ import annotations
 
+import re
 import sqlite3
 from dataclasses import dataclass
 
@@ -17,11 +18,13 @@ DONE = Answer((), ())
 _ABORTED = Failure("the transaction has failed", "25P02")
 _LIMITS = (
     "Cannot alter entry",
+    "must be at the top level",
     "an index depends on",
     "UNIQUE constraint that depends on it",
     "UNIQUE or PRIMARY KEY constraint specified",
 )
-"""In errors by which DuckDB refuses ALTERs that PostgreSQL and duckraft may take."""
+"""In errors by which DuckDB refuses what PostgreSQL and duckraft may take: ALTERs of what others depend on, and a
+change in the WITH of one that fires triggers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,6 +208,9 @@ class SQLite(Reference):
         self._connection.close()
 
     def _ask(self, sql: str) -> Outcome | None:
+        parents = set(re.findall(r"REFERENCES (\w+)", sql))
+        if parents and not parents <= {*self.tables(), sql.split()[2]}:
+            return None  # It would take a key to a table that is not there.
         try:
             return Answer((), tuple(self._connection.execute(sql)))
         except sqlite3.IntegrityError as error:

@@ -110,7 +110,7 @@ def test_rows_that_are_alike_each_get_their_values(session: Session) -> None:
         "CREATE SEQUENCE s",
         "CREATE TABLE numbered (n BIGINT DEFAULT nextval('s'), what VARCHAR)",
         "CREATE TRIGGER g AFTER INSERT ON log FOR EACH ROW INSERT INTO numbered VALUES (DEFAULT, new.what)",
-        "CREATE TRIGGER h AFTER INSERT ON log FOR EACH ROW DELETE FROM t WHERE id = new.id",
+        "CREATE TRIGGER h AFTER INSERT ON log FOR EACH ROW DELETE FROM t WHERE id = new.id AND what = 'a'",
         "INSERT INTO t VALUES (1, 1), (2, 2)",
         "INSERT INTO log VALUES ('a', 1, 1), ('a', 1, 1), ('a', 1, 1)",
     )

@@ -47,6 +47,7 @@ def made(session: Session) -> None:
         "DROP TRIGGER g ON main.t",
         "DROP TRIGGER g ON s.log",
         "DROP TRIGGER IF EXISTS h ON t",
+        "DROP SEQUENCE IF EXISTS t",
         "DROP TABLE t",
         "DROP TABLE s.log",
         "DROP TABLE s.log CASCADE",

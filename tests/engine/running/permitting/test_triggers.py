@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -43,6 +44,25 @@ def test_nobody_makes_one_that_does_what_they_may_not(users: tuple[Session, Sess
         "WITH gone AS (DELETE FROM orders RETURNING *) FROM gone",
     ):
         assert refused(bob, sql) == "42501", sql
+
+
+def test_a_temporary_table_does_not_open_the_one_that_it_hides(users: tuple[Session, Session]) -> None:
+    _, bob = users
+    bob.execute("CREATE TEMP TABLE secret (word VARCHAR)")
+    bob.execute("INSERT INTO loot SELECT word FROM secret WHERE rowid >= 0")
+    bob.execute("CREATE TABLE more AS SELECT word, rowid AS n FROM secret")
+    assert bob.execute("SELECT word FROM loot UNION ALL SELECT word FROM more").fetchall() == []
+    assert refused(bob, "WITH a AS (UPDATE mine SET word = secret.word FROM secret) SELECT 1") == "0A000"
+
+
+def test_a_body_reads_no_file_that_who_fires_it_may_not(
+    users: tuple[Session, Session], tmp_path: Path
+) -> None:
+    ada, bob = users
+    (tmp_path / "words.csv").write_text("word\nfile\n")
+    ada.execute(f"{ON_MINE} INSERT INTO loot FROM read_csv('{tmp_path / 'words.csv'}')")
+    assert refused(bob, "INSERT INTO mine VALUES ('a')") == "42501"
+    assert refused(ada, "INSERT INTO mine VALUES ('a')") == ""
 
 
 def test_a_right_that_its_owner_has_lost_is_not_lent_by_who_fires_it(users: tuple[Session, Session]) -> None:
