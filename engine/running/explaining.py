@@ -30,7 +30,7 @@ from ..types import Column, Parameters, Row
 from . import prepared
 from .context import Context
 from .reading.queries import plan_anew, shards_read, shared_plan
-from .reading.row_numbers import numbered
+from .reading.row_numbers import with_rowids
 
 if TYPE_CHECKING:
     from ..planner.costs import Costs
@@ -70,7 +70,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
     if inner.kind is StatementKind.EMPTY:
         raise ProgrammingError("EXPLAIN needs a statement", sqlstate="42601", position=len(sql) + 1)
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
-        query = numbered(context.gateway, context.connections, without_row_locks(body))
+        query = with_rowids(context, without_row_locks(body))
         return _explain_query(context, query, parameters, parts)
     if inner.kind in _CHANGES:
         with part_of_statement(parts.body_start):

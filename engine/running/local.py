@@ -17,7 +17,7 @@ from ..types import Parameters
 from .configuring import paths, profiling
 from .context import Context
 from .reading.memory import make_room
-from .reading.row_numbers import numbered
+from .reading.row_numbers import with_rowids
 
 _VERBS = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
 
@@ -33,7 +33,7 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
         from .files.writing_parquet import copy_exactly  # Late: most sessions write no files.
 
         _make_room(context, sql)
-        sql = numbered(context.gateway, context.connections, sql)
+        sql = with_rowids(context, sql)
         return copy_exactly(
             context, sql, parameters, lambda text, used: _run(context, statement.in_words(text), used)
         )

@@ -25,7 +25,7 @@ from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Parameters, quote_string
 from .context import Context
-from .reading.row_numbers import numbered
+from .reading.row_numbers import with_rowids
 
 VARIABLE = "duckraft_prepared"
 """The variable of the session's connection to the gateway from which `duckdb_prepared_statements()` reads."""
@@ -234,7 +234,7 @@ def deallocate(context: Context, sql: str) -> Result:
 def _judge(context: Context, body: str, start: int, kind: StatementKind) -> tuple[str, ...] | None:
     """Have DuckDB prepare it, where the table that it changes is a table: the types of its result."""
     connections = context.connections
-    body = numbered(context.gateway, connections, as_queries(body))
+    body = with_rowids(context, as_queries(body))
     shard = shard_of_target(context, body) if kind in _CHANGES else None
     connection = connections.gateway if shard is None else connections.shard(shard)
     execute(connection, Composed(((f"PREPARE {_JUDGED} AS ", None), (body, start))))
