@@ -17,6 +17,7 @@ from ...types import Parameters, quote_identifier
 from ..changing.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
 from ..context import Context
 from ..reading.own_rows import seeing_own
+from ..reading.row_numbers import created_with_rowids
 
 _MAKING = frozenset(
     {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
@@ -45,7 +46,11 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
 
     def run() -> Result:
         with changing_definitions(context, statement, is_own=is_own or is_beside):
-            return ddl.run(context.gateway, context.connections, statement, parameters)
+            is_table = statement.kind is StatementKind.CREATE_TABLE
+            worded = (
+                statement.in_words(created_with_rowids(context, statement.text)) if is_table else statement
+            )
+            return ddl.run(context.gateway, context.connections, worded, parameters)
 
     if is_beside:
         dropping = _dropping(context, statement)
