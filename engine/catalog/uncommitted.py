@@ -98,6 +98,17 @@ def _changed_definitions(catalog: Catalog) -> set[Definition]:
     return {one for state in later for one in {*state.definitions} ^ {*first.definitions}}
 
 
+def changed_over_groups(catalog: Catalog) -> set[Key]:
+    """The tables over groups that are not as they were when the transaction began."""
+    first, *later = _states(catalog)
+    return {
+        key
+        for state in later
+        for key in state.grouped.keys() | first.grouped.keys()
+        if state.grouped.get(key) != first.grouped.get(key)
+    }
+
+
 def closed_tables(catalog: Catalog) -> set[Key]:
     """The tables that show others what is not committed: other rows, other columns, or being there or gone."""
     if catalog.uncommitted is None:
@@ -105,7 +116,7 @@ def closed_tables(catalog: Catalog) -> set[Key]:
     before = {table.key: table.columns for table in catalog.uncommitted.levels[0].before.ready_tables()}
     now = {table.key: table.columns for table in catalog.ready_tables()}
     copied = {image.key for image in catalog.uncommitted.all_images() if image.copy}
-    return copied | {key for key, _ in before.items() ^ now.items()}
+    return copied | changed_over_groups(catalog) | {key for key, _ in before.items() ^ now.items()}
 
 
 def closed_names(catalog: Catalog) -> set[str]:

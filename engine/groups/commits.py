@@ -97,7 +97,9 @@ def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:
 
 def _finish(name: str, others: Sequence[str]) -> Steps[Sequence[str]]:
     left: list[str] = []
-    for group in others:
+    for group in sorted(
+        others, key=lambda one: one == HOME
+    ):  # Readers wait there for definitions: it is the last.
         try:
             yield End(group, name, commits=True)
         except Error:

@@ -136,3 +136,30 @@ def test_a_definition_by_a_client_of_postgresql_commits_no_change_in_a_group(clu
                 connection.execute("CREATE TABLE meanwhile (a INTEGER)")
             connection.rollback()
         assert node.ask(BOTH) == [(0, 0)]
+
+
+def test_any_node_defines_tables_of_both_kinds_as_one(cluster: Cluster) -> None:
+    listed = "SELECT count(*) FROM duckdb_columns() WHERE column_name = 'made'"
+    for node in roles(cluster):
+        for end, count in (("ROLLBACK", 0), ("COMMIT", 3)):
+            with begun(node) as session:
+                for sql in (
+                    "ALTER TABLE till ADD COLUMN made INTEGER DEFAULT 1",
+                    "CREATE TABLE loans (id INTEGER PRIMARY KEY, made INTEGER) ON GROUPS (g1)",
+                    "INSERT INTO loans SELECT id, 2 FROM accounts",
+                    "ALTER TABLE accounts ADD COLUMN made INTEGER DEFAULT 4",
+                    GET,
+                ):
+                    session.execute(sql)
+                total = "SELECT t.made + l.made + a.made FROM till t, loans l, accounts a"
+                assert session.execute(total).fetchall() == [(7,)]
+                assert session.execute(end).tag == end
+            assert [one.ask(listed) for one in cluster.nodes.values()] == [[(count,)]] * 3
+        assert cluster["n3"].ask(total) == [(7,)]
+        for sql in ("DROP TABLE loans", "ALTER TABLE till DROP made", "ALTER TABLE accounts DROP made"):
+            node.ask(sql)
+    assert cluster["n2"].ask(BOTH) == [(0, 2)]
+    with begun(roles(cluster)[1]) as session:
+        session.execute(GET)
+        with pytest.raises(Error, match="only before it has changed"):
+            session.execute("ALTER TABLE accounts ADD COLUMN made INTEGER")

@@ -191,6 +191,7 @@ class Defining:
         if not self._levels:
             yield
             return
+        self._transactions.snapshots.let_go()
         with (
             self._transactions.atomic([REFERENCE_SHARD]) as writers,
             self._undo.committing(transaction, writers[REFERENCE_SHARD]),

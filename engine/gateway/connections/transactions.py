@@ -18,7 +18,6 @@ from ...errors import (
     DeadlockError,
     Error,
     InternalError,
-    NotSupportedError,
     OperationalError,
     SerializationError,
     invariant,
@@ -212,17 +211,6 @@ class SessionTransactions:
         """Whether the transaction that BEGIN began has read or written anything, or has savepoints."""
         return self.explicit is not None and (self.explicit.has_looked or bool(self._savepoints))
 
-    @property
-    def has_only_read(self) -> bool:
-        """Whether the transaction that BEGIN began could end here and another go on, and nobody could tell."""
-        transaction = self.explicit
-        return (
-            transaction is not None
-            and transaction.state is State.ACTIVE
-            and transaction.isolation.sees_anew
-            and not (transaction.read_only or self._savepoints or self.shared.locks.held(transaction.id))
-        )
-
     def _open(self) -> Transaction:
         """The transaction in which a statement runs that needs one."""
         if self.current is None:
@@ -322,20 +310,14 @@ class SessionTransactions:
 
     @contextmanager
     def defining(self, *, temporary: bool) -> Iterator[None]:
-        """While definitions change: no other transaction has looked at anything and still goes on.
+        """While definitions change by themselves: no other transaction has looked at anything and still goes on.
 
-        temporary: they are the session's own, which needs no lock. Raises errors.Error, 25001 inside a transaction:
-        what can be a part of one is changed by way of `definitions`.
+        temporary: they are the session's own, which needs no lock. Raises errors.Error.
         """
         if temporary:
             yield
             return
-        if self.explicit is not None:
-            raise NotSupportedError(
-                "tables over groups cannot be defined inside a transaction",
-                sqlstate="25001",
-                hint="COMMIT or ROLLBACK first, or have the driver autocommit: such a change is a transaction itself.",
-            )
+        invariant(self.explicit is None, "a transaction changes definitions by way of `definitions`")
         transaction = self.shared.begin(self.session, read_only=self.default_read_only, implicit=True)
         try:
             transaction.check_may_write("changes of definitions")

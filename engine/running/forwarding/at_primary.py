@@ -56,6 +56,8 @@ class AtPrimary:
         self.has_only_read = True
         self.has_defined = False
         """Whether it has changed definitions there, which this node shows until it hears that they are undone."""
+        self.defined_over_groups: Transaction | None = None
+        """The last one that has changed definitions of tables over groups."""
         self.locks = 0
         self.has_lost_locks = False
         """Whether it had locks on this node, which was the primary, and was not told yet that they are gone."""
@@ -80,6 +82,11 @@ class AtPrimary:
     def is_idle(self) -> bool:
         """Whether nothing of this session is there: no transaction, and no locks."""
         return self.transaction is None and not self.locks
+
+    @property
+    def has_groups(self) -> bool:
+        """Whether the session there has the open transaction's part in groups, too."""
+        return self.transaction is not None and self.transaction is self.defined_over_groups
 
     def check(self) -> None:
         """Raise OperationalError if the session has lost something with its primary that it was not told of."""

@@ -18,6 +18,7 @@ from contextlib import suppress
 from functools import partial
 
 from ...access.hashing import with_verifiers
+from ...catalog.uncommitted import changed_over_groups
 from ...errors import NotSupportedError, OperationalError
 from ...gateway.cluster import Cluster
 from ...gateway.consistency import Consistency
@@ -368,6 +369,8 @@ def _run_there(
         return _with_locks_counted(context, statement.in_words(sql), result)
     if statement.kind in DEFINITIONS or statement.kind is StatementKind.ADMIN:
         _follow_definitions(context, cluster)
+        if at_primary.has_defined and changed_over_groups(context.gateway.catalog):
+            at_primary.defined_over_groups = transaction
     return result
 
 

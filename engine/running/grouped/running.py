@@ -77,6 +77,12 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
     """Whether `run` takes a statement on this node of a cluster, whichever is the primary."""
     if statement.kind is StatementKind.TRANSACTION:
         return ending.is_about_groups(context, statement)
+    sessions = context.group_sessions
+    has_begun = sessions is not None and bool(sessions.begun)
+    if context.at_primary.has_groups or (context.client.node and has_begun):
+        return False  # The session at the primary has the transaction in the groups (`definitions/taking_part.py`).
+    if has_begun and not is_primary(context):
+        _check_defines_none(context, statement)
     if not context.gateway.catalog.grouped:
         return False
     if context.gateway.shared(KnownInserts).has(context, statement.text):
@@ -85,13 +91,24 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
     return statement.kind in _READ_ROWS | _CHANGES | _FED | EXPLAINS and bool(named(context, statement))
 
 
+def _check_defines_none(context: Context, statement: Statement) -> None:
+    if defines_over_groups(context, statement):
+        raise NotSupportedError(
+            "on this node a transaction can define tables over groups only before it has changed or locked any",
+            sqlstate="25001",
+            hint="Send the definition first, or connect to the primary.",
+        )
+
+
 def defines_over_groups(context: Context, statement: Statement) -> bool:
-    """Whether a definition is about tables over groups, which no transaction contains. Raises errors.Error."""
+    """Whether a definition is about tables over groups. Raises errors.Error."""
     if statement.kind is not StatementKind.CREATE_TABLE:
         return statement.kind in _DEFINES and bool(
             context.gateway.catalog.grouped and named(context, statement)
         )
     made = parse_create_table(as_duckdb(number_parameters(statement.text))[0])
+    if made.temporary:
+        return False
     return find(context, made.name) is not None or bool(groups_for(context, made))
 
 

@@ -14,8 +14,9 @@ from functools import partial
 
 from ....catalog import model
 from ....catalog.model import Catalog
+from ....catalog.resharding import Stage
 from ....catalog.uncommitted import Level, Uncommitted, is_confined
-from ....errors import InternalError, NotSupportedError
+from ....errors import InternalError, OperationalError
 from ....gateway.gateway import Gateway
 from ....sql.classify import StatementKind
 from ....sql.statement import Statement
@@ -54,6 +55,13 @@ def _prepared(context: Context, transaction: Transaction, statement: Statement) 
     """The way back from the rows that the transaction has written, and from what the statement changes in place."""
     gateway, defining = context.gateway, context.connections.transactions.definitions
     catalog = gateway.catalog
+    if any(task.stage is Stage.SWITCHING for task in catalog.resharding.tasks):
+        raise OperationalError(
+            "a table is switching to another layout, which a ROLLBACK must not undo",
+            sqlstate="55006",
+            hint="Run the transaction again in a moment. SHOW TASKS tells what is in the way, if anything is.",
+            retryable=True,
+        )
     levels = uncommitted_of(gateway, transaction).levels if defining.level else ()
     if defining.begin_level(transaction):
         levels = (*levels, Level(replace(catalog, uncommitted=None, pending=None)))
@@ -74,12 +82,6 @@ def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Cat
     before = gateway.catalog
     if before.uncommitted is None:
         raise InternalError("a transaction changes definitions, and the catalog knows nothing of it")
-    if after.grouped != before.grouped:
-        raise NotSupportedError(
-            "tables over groups cannot be defined inside a transaction",
-            sqlstate="25001",
-            hint="COMMIT or ROLLBACK first.",
-        )
     gone = [table for table in before.ready_tables() if after.table(*table.key) is None]
     uncommitted = with_images(gateway, before.uncommitted, gone, with_rows=True)
     level, now = uncommitted.levels[-1], {one.key: one for one in after.sequences}

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import replace
 
-from ....catalog.model import REFERENCE_SHARD, Catalog, Sequence
+from ....catalog.model import REFERENCE_SHARD, Catalog, GroupedTable, Sequence
 from ....catalog.uncommitted import Image, Key, Level, Uncommitted
 from ....errors import SerializationError
 from ....gateway.composed import Composed
@@ -186,6 +186,7 @@ def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key
     drawn = {one.key: one for one in now.sequences}
     sequences = tuple(changed.get(one.key) or drawn.get(one.key, one) for one in before.sequences)
     after = replace(now, definitions=before.definitions, comments=before.comments, sequences=sequences)
+    after = replace(after, grouped=_over_groups(before, now), strays=before.strays)
     if after == now and not changed:
         return
     finish_logs(gateway, (one for one in now.definitions if one not in before.definitions))
@@ -197,6 +198,16 @@ def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key
     )
     for sequence in changed.values():
         gateway.sequences.pass_block(sequence)
+
+
+def _over_groups(before: Catalog, now: Catalog) -> dict[Key, GroupedTable]:
+    """The tables over groups as they were, whose groups undo their parts themselves. No plan fits one that is back."""
+    return {
+        key: one
+        if now.grouped.get(key) == one
+        else replace(one, table=replace(one.table, version=now.version + 1))
+        for key, one in before.grouped.items()
+    }
 
 
 def _restore_tables(gateway: Gateway, before: Catalog, images: list[Image]) -> None:

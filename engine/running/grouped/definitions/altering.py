@@ -38,6 +38,7 @@ from .alterations import check, renamed_column, renamed_table, undoing
 from .replacing import finish_replacement, renaming
 from .showing import made_by, shape_in
 from .tables import sweep
+from .taking_part import defining_in
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
@@ -51,7 +52,8 @@ def alter(context: Context, statement: Statement, table: GroupedTable) -> Result
     """Run a statement that changes the definition of one table. Raises errors.Error."""
     check(table, statement)
     gateway, sessions = context.gateway, sessions_of(context)
-    with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+    in_transaction = context.connections.transactions.explicit is not None
+    with defining_in(context, statement, table.groups):
         _finish_all(gateway, sessions)
         one = gateway.catalog.grouped.get(table.table.key, table)
         for group in one.groups:
@@ -61,7 +63,12 @@ def alter(context: Context, statement: Statement, table: GroupedTable) -> Result
         change = GroupedChange(statement.text, undoing(one, statement))
         noted = replace(one, change=change)
         gateway.catalogs.publish(gateway.catalog.with_grouped(noted))
-        _finish(gateway, sessions, noted, is_new=True)
+        if in_transaction:  # Its end takes back what some groups have done, if another refuses.
+            for group in sorted(set(one.groups)):
+                sessions.execute(group, in_groups(change.sql)).close()
+            _conclude(gateway, sessions, noted, change)
+        else:
+            _finish(gateway, sessions, noted, is_new=True)
     return Result((), _tag(statement))
 
 
@@ -94,6 +101,8 @@ def finish(context: Context) -> None:
     gateway = context.gateway
     if gateway.cluster is not None and not gateway.cluster.is_primary:
         return
+    if gateway.catalog.uncommitted is not None:
+        return  # Its transaction may be one that waits for the caller to end it.
     if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
         with context.connections.transactions.defining(temporary=False), gateway.write_lock:
             _finish_all(gateway, sessions_of(context))

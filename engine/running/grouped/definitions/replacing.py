@@ -42,6 +42,8 @@ def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTa
         after = replace(one, made_by=made_by(sessions, one.groups[0], table), change=None)
         gateway.catalogs.publish(gateway.catalog.with_grouped(after))
     except Error as error:
+        if gateway.catalog.uncommitted is not None:
+            raise  # Nothing is decided before its transaction commits.
         raise OperationalError(
             f'"{table.name}" is replaced, and not all groups have put the new table in its place yet',
             sqlstate="40003",

@@ -243,6 +243,8 @@ class Site:
         """As `steps.Fence`; gives who was in the way, or an empty text."""
         locks, session = self._gateway.transactions.locks, self._context.connections.transactions.session
         with shadows.changing_catalog(self._gateway):
+            if self._gateway.catalog.uncommitted is not None:
+                return "a transaction has changed definitions"
             try:
                 locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
             except LockTimeoutError as error:

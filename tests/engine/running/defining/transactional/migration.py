@@ -105,7 +105,7 @@ def left_over(database: Database) -> list[object]:
         found = duck.rows(
             connection,
             "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_tables()"
-            " WHERE starts_with(database_name, 'duckraft_')"
+            " WHERE regexp_matches(database_name, '^duckraft_(ref|s[0-9])')"
             " AND (schema_name <> 'duckraft' OR starts_with(table_name, 'before'))",
         )
     return [*filter(None, [catalog.uncommitted]), *(name for name in found if catalog.table(*name) is None)]

@@ -1,0 +1,48 @@
+"""A definition of a table over groups as a part of the session's transaction.
+
+The transaction is open in the groups that have the table. Each of them undoes its part as any database does
+(`defining/transactional/`), and so does the home database with the catalog; the commit over groups makes them agree.
+Definitions run at the primary. So from the first of them on, a session of another node has the one that it has there
+do all that it does in groups (`forwarding.py`): two sessions in a group would wait for each other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+
+from ....errors import NotSupportedError
+from ....sql.isolation import Isolation
+from ....sql.statement import Statement
+from ...context import Context
+from ...defining.definitions import changing_definitions
+from ..connections.asking import DECISIONS
+from ..connections.sessions import sessions_of
+from ..transactions.moments import enter
+
+
+@contextmanager
+def defining_in(context: Context, statement: Statement, groups: Iterable[str]) -> Iterator[None]:
+    """While a statement changes definitions in these groups, with the write lock. Raises errors.Error."""
+    take_part(context, groups)
+    with changing_definitions(context, statement):
+        yield
+
+
+def take_part(context: Context, groups: Iterable[str]) -> None:
+    """Have what is sent to these groups be a part of the open transaction, if there is one. Raises errors.Error."""
+    transaction, sessions = context.connections.transactions.explicit, sessions_of(context)
+    if transaction is None:
+        return
+    transaction.check_may_write("changes of definitions")
+    if transaction.isolation is Isolation.REPEATABLE_READ:
+        raise NotSupportedError(
+            "tables over groups cannot be defined in a REPEATABLE READ transaction",
+            sqlstate="25001",
+            hint="READ COMMITTED and SERIALIZABLE can.",
+        )
+    for group in sorted(set(groups)):
+        if not any(group in one.groups for one in context.gateway.catalog.grouped.values()):
+            sessions.execute(group, DECISIONS).close()  # Others ask it, also when this one is undone.
+        enter(context, sessions, transaction, group)
+        sessions.changed.add(group)
