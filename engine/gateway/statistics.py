@@ -15,7 +15,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ..catalog.model import Table
+from ..catalog.model import Table, UniqueKey
 from ..planner.statistics import Bounds, ShardBounds
 from ..shards.definitions import estimated_rows
 from ..shards.names import shard_table
@@ -103,6 +103,20 @@ class ShardStatistics:
                 )
                 self._bounds[table.key, number] = (table.version, found[number])
         return found
+
+    def lacking(self, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]) -> dict[int, int]:
+        """The shards that are known to have none of these values of a unique key, and how often each was changed."""
+        from .keys.filters import locate  # Late: few tables have such keys.
+
+        changes = list(map(self._gateway.versions.changes, table.placements))
+        located = locate(self._gateway, table, key, values)
+        if located is None:
+            return {}
+        return {
+            shard: count
+            for shard, count in enumerate(changes)
+            if count is not None and shard not in located.shards
+        }
 
     def _known_bounds(self, table: Table, number: int, changes: int | None) -> ShardBounds | None:
         """The bounds that were read when the shard of the database had been changed so often."""

@@ -15,10 +15,10 @@ from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import lru_cache
-from typing import TypeVar
+from typing import Any, TypeVar
 from uuid import UUID
 
-from ..catalog.model import Catalog
+from ..catalog.model import Catalog, Table, UniqueKey
 from ..sql.fingerprint import fingerprint, lately, literal_value
 from ..types import Parameters
 from .comparison import Comparison, Constant
@@ -26,6 +26,7 @@ from .lookup import Lookup, find_lookup
 from .plan import Plan
 from .planner import Planned, RoutedShape
 from .route import RefRouter
+from .unique_keys import named_values
 
 CAPACITY = 1024
 LONGEST_TEXT = 65_536
@@ -68,6 +69,7 @@ class PlanCache:
         self._plans: OrderedDict[str, Plan] = OrderedDict()
         self._routers: OrderedDict[str, tuple[int, tuple[RefRouter, ...]]] = OrderedDict()
         self._lookups: OrderedDict[str, tuple[int, Lookup | None]] = OrderedDict()
+        self._has_unique_keys = False
         self._lock = threading.Lock()
 
     def __len__(self) -> int:
@@ -86,6 +88,19 @@ class PlanCache:
             return None
         return shape.shard(parameters, found[1])
 
+    def by_unique_key(
+        self, text: str, parameters: Parameters, catalog_version: int
+    ) -> tuple[Table, UniqueKey, list[tuple[Any, ...]]] | None:
+        """The unique key by which a statement names its rows, and the values; None if that is not known here."""
+        if not self._has_unique_keys or len(text) > LONGEST_TEXT:
+            return None
+        found = lately(text) if parameters is None else _remembered(text)
+        shape = None if found is None else self._shapes.get(found[0])
+        if found is None or shape is None or shape.unique is None or shape.catalog_version != catalog_version:
+            return None
+        values = named_values(shape.routers[0].comparisons, parameters, found[1])
+        return None if values is None else (shape.routers[0].table, shape.unique, values)
+
     def keep(self, text: str, shape: RoutedShape) -> None:
         """Remember how `text` was routed, if each constant of its routing can be found in the text again."""
         found = fingerprint(text) if len(text) <= LONGEST_TEXT else None
@@ -96,6 +111,7 @@ class PlanCache:
             return
         with self._lock:
             _put(self._shapes, found[0], placed, self._capacity)
+            self._has_unique_keys |= shape.unique is not None
 
     def plan(self, key: str, parameters: Parameters, catalog_version: int) -> Plan | None:
         """The plan that is kept under this key for values that need the same shards, if it is still good."""

@@ -46,7 +46,9 @@ class Constant:
             if isinstance(value, bool) or not isinstance(value, (int, float, Decimal)):
                 return CANNOT_TELL
             value = -value
-        return value if self.as_type is None or value is CANNOT_TELL else coerce(value, self.as_type)
+        if self.as_type is None or value is CANNOT_TELL:
+            return value
+        return coerce(value, _SAME_TYPES[self.as_type] if self.as_type in ("INT", "TEXT") else self.as_type)
 
 
 def _parameter(parameters: Parameters, which: int | str) -> Any:

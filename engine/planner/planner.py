@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from sqlglot import exp
 
-from ..catalog.model import Catalog
+from ..catalog.model import Catalog, UniqueKey
 from ..sql.fingerprint import number_parameters
 from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse
@@ -25,26 +25,33 @@ from .moving import Leavings, Moving
 from .nested import push_subqueries
 from .parsing import DIALECT
 from .plan import Plan, TableRoute
-from .pruning import prune
+from .pruning import prune, prune_by_key
 from .query import Query
 from .rewrite.rules import rewrite
 from .route import RefRouter, routers, single_shard
 from .split import split
 from .statistics import Statistics
 from .tier import Tier
+from .unique_keys import named_key
 
 _SYSTEM = re.compile(r"\bduckraft\s*\.", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
 class RoutedShape:
-    """What is remembered of a statement that went to one shard: enough to route its next execution without parsing."""
+    """What is remembered of a statement that went to one shard: enough to route its next execution without parsing.
+
+    unique: the key that the comparisons of its one router are about, if that is not the shard key.
+    """
 
     routers: tuple[RefRouter, ...]
     catalog_version: int
+    unique: UniqueKey | None = None
 
     def shard(self, parameters: Parameters, literals: Sequence[str] | None) -> int | None:
         """The shard for these values, or None if they need more than one."""
+        if self.unique is not None:
+            return None
         return single_shard([(router.table, router.shards(parameters, literals)) for router in self.routers])
 
 
@@ -131,9 +138,22 @@ def _plan_tables(
         return Planned(routed, analysis.text, RoutedShape(tuple(by_ref.values()), catalog.version))
     query = Query(analysis, conditions, _pruned(routes, conditions, parameters, statistics))
     routed = _routed(query.routes, catalog.version) if may_route else None
+    # No other shape is kept: the next statement of that shape, or the next change, asks the statistics again.
+    shape = _by_unique_key(by_ref, conditions, catalog.version) if may_route else None
     if routed is not None:
-        # Its shape is not kept: the next statement of that shape, or the next change, asks the statistics again.
-        return Planned(routed, analysis.text, None)
+        return Planned(routed, analysis.text, shape)
+    return replace(_over_shards(query, parameters, catalog, binder, allow, moving, statistics), shape=shape)
+
+
+def _over_shards(
+    query: Query,
+    parameters: Parameters,
+    catalog: Catalog,
+    binder: Binder,
+    allow: frozenset[Tier],
+    moving: Moving | None,
+    statistics: Statistics | None,
+) -> Planned:
     if are_hidden(binder.functions()):
         return _gathered(query, catalog, binder, moving, "a macro has the name of an aggregate function")
     if Tier.SPLIT not in allow:
@@ -217,10 +237,23 @@ def _pruned(
     """The routes without the shards that statistics rule out."""
     if statistics is None:
         return routes
-    return {
-        ref: prune(route, conditions.comparisons[ref], parameters, statistics)
-        for ref, route in routes.items()
-    }
+    found: dict[TableRef, TableRoute] = {}
+    for ref, route in routes.items():
+        comparisons = conditions.comparisons[ref]
+        by_key = prune_by_key(route, comparisons, parameters, statistics, is_alone=len(routes) == 1)
+        found[ref] = prune(by_key, comparisons, parameters, statistics)
+    return found
+
+
+def _by_unique_key(
+    by_ref: dict[TableRef, RefRouter], conditions: Conditions, version: int
+) -> RoutedShape | None:
+    """The shape of a statement that names the rows of its one table by a unique key, and not by the shard key."""
+    ref, router = next(iter(by_ref.items()))
+    named = named_key(ref.table, conditions.comparisons[ref]) if len(by_ref) == 1 else None
+    if named is None or router.comparisons:
+        return None
+    return RoutedShape((replace(router, comparisons=named[1]),), version, named[0])
 
 
 def _shows_its_text(analysis: Analysis) -> bool:

@@ -19,6 +19,7 @@ from ..types import Parameters
 from .comparison import Comparison
 from .plan import TableRoute
 from .statistics import Bounds, ShardBounds, Statistics
+from .unique_keys import named_key, named_values
 
 FEWEST_TO_PLAN_FOR = 16
 """Of fewer shards none is left out for the value of a parameter.
@@ -32,7 +33,7 @@ def prune(
     route: TableRoute, comparisons: Sequence[Comparison], parameters: Parameters, statistics: Statistics
 ) -> TableRoute:
     """The route without the shards on which no row can satisfy all the comparisons."""
-    if route.table.is_reference or len(route.shards) < 2:
+    if route.table.is_reference or len(route.shards) < 2 or route.left_out:
         return route
     kinds = {column.name.lower(): column.type for column in route.table.columns}
     used = [one for one in comparisons if _bounded_type(kinds.get(one.column.lower(), "")) is not None]
@@ -59,6 +60,38 @@ def prune(
         reason=f"{route.reason}; statistics rule out {_count(len(left_out))}: {' and '.join(texts)}",
         left_out=tuple((bounds.number, bounds.changes) for bounds in left_out.values()),
         provisional=provisional,
+    )
+
+
+def prune_by_key(
+    route: TableRoute,
+    comparisons: Sequence[Comparison],
+    parameters: Parameters,
+    statistics: Statistics,
+    *,
+    is_alone: bool,
+) -> TableRoute:
+    """The route without the shards that have none of the values of a unique key which the comparisons leave.
+
+    is_alone: whether the statement reads no other table, so that its next one needs no plan.
+    """
+    named = named_key(route.table, comparisons) if len(route.shards) > 1 else None
+    values = None if named is None else named_values(named[1], parameters)
+    if named is None or values is None:
+        return route
+    by_value = any(constant.parameter is not None for one, _, _ in named[1] for constant in one.constants)
+    if by_value and len(route.shards) < FEWEST_TO_PLAN_FOR and not (is_alone and len(values) == 1):
+        return route
+    lacking = statistics.lacking(route.table, named[0], values)
+    left_out = [shard for shard in route.shards if shard in lacking]
+    if not left_out:
+        return route
+    return replace(
+        route,
+        shards=tuple(shard for shard in route.shards if shard not in lacking),
+        reason=f"the unique key {named[0].name}: {' and '.join(one.text for one, _, _ in named[1])}",
+        left_out=tuple((route.table.placements[shard], lacking[shard]) for shard in left_out),
+        provisional=by_value,
     )
 
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from ..catalog.model import Table
+from ..catalog.model import Table, UniqueKey
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +46,10 @@ class Statistics(Protocol):
 
     def bytes(self, table: Table, shard: int) -> int:
         """About how many bytes these rows take when they are moved, uncompressed."""
+        ...
+
+    def lacking(self, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]) -> Mapping[int, int]:
+        """The shards that are known to have none of these values of a unique key, and how often each was changed."""
         ...
 
     def bounds(self, table: Table, columns: Sequence[str]) -> Sequence[ShardBounds | None]:

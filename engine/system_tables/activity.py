@@ -172,7 +172,8 @@ TABLES = (
             Shown(
                 "kind",
                 "VARCHAR",
-                "`catalog`, `definitions` (not committed), `rows` (of a shard), `key`, `keys` (to which foreign keys refer), `advisory`",
+                "`catalog`, `definitions` (not committed), `rows` (of a shard), `key`, `keys` (values to which foreign"
+                " keys refer), `unique` (values of a unique key), `advisory`",
             ),
             Shown("table_schema", "VARCHAR", "the table that is locked"),
             Shown("table_name", "VARCHAR", "the table that is locked"),

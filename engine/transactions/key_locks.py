@@ -7,8 +7,9 @@ Leaves to others: who takes which (`gateway/keys/checks.py`).
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from ..catalog.model import Table
@@ -19,7 +20,7 @@ from .snapshots import Locked
 if TYPE_CHECKING:
     from .transaction import Transaction
     from .transactions import Transactions
-    from .waiting import Locks
+    from .waiting import IfTaken, Locks
 
 Value = tuple[str, ...]
 
@@ -33,35 +34,43 @@ class Locking:
     shared: Transactions
     transaction: Transaction
     timeout_s: float | None
+    wait: IfTaken = "wait"
 
 
 def lock_unique(locking: Locking, table: Table, name: str, values: Collection[Value] | None) -> None:
     """Lock values that come to a unique key, or for None all. Raises errors.Error."""
     whole = _unique(table, name)
-    for value in _acquire(locking, whole, values, Mode.EXCLUSIVE):
-        _check_seen(locking, table, whole, value)
-        locking.transaction.locked.append((whole, value))
+    _lock(locking, table, whole, values, Mode.EXCLUSIVE, unseen=[whole], noted=whole)
 
 
 def lock_referred(
     locking: Locking, parent: Table, columns: tuple[str, ...], values: Collection[Value] | None
-) -> None:
-    """Share values to which rows are about to refer, or for None all. Raises errors.Error."""
-    whole = ("keys", *parent.key)
-    for value in _acquire(locking, whole, _of_columns(columns, values), Mode.SHARED):
-        _check_seen(locking, parent, whole, value)
-        locking.transaction.locked.append(((_REFERRED, *parent.key), value))
+) -> bool:
+    """Share values to which rows are about to refer, or for None all; False if one is skipped. Raises errors.Error."""
+    whole, referred = ("keys", *parent.key), (_REFERRED, *parent.key)
+    return _lock(
+        locking, parent, whole, _of_columns(columns, values), Mode.SHARED, unseen=[whole], noted=referred
+    )
 
 
 def lock_taken(
     locking: Locking, parent: Table, columns: tuple[str, ...], values: Collection[Value] | None
+) -> bool:
+    """The same for values that leave a table to which rows may refer: nobody shares these."""
+    whole, referred = ("keys", *parent.key), (_REFERRED, *parent.key)
+    own = _of_columns(columns, values)
+    return _lock(locking, parent, whole, own, Mode.EXCLUSIVE, unseen=[whole, referred], noted=whole)
+
+
+def await_referred(
+    locking: Locking, parent: Table, columns: tuple[str, ...], values: Collection[Value]
 ) -> None:
-    """Lock values that leave a table to which rows may refer, or for None all. Raises errors.Error."""
-    whole = ("keys", *parent.key)
-    for value in _acquire(locking, whole, _of_columns(columns, values), Mode.EXCLUSIVE):
-        _check_seen(locking, parent, whole, value)
-        _check_seen(locking, parent, (_REFERRED, *parent.key), value)
-        locking.transaction.locked.append((whole, value))
+    """Wait for whoever is in the way of `lock_referred`, and keep nothing. Raises errors.Error."""
+    locks, owner, whole = locking.shared.locks, locking.transaction.id, ("keys", *parent.key)
+    parts = [((whole, value), Mode.SHARED) for value in _of_columns(columns, values) or ()]
+    for resource, mode in [(whole, Mode.INTENTION_SHARED), *parts]:
+        locks.acquire(owner, resource, mode, timeout_s=locking.timeout_s)
+        locks.release(owner, resource, mode)
 
 
 def locked_values(locks: Locks, table: Table, name: str) -> list[Value] | None:
@@ -90,31 +99,36 @@ def _of_columns(columns: tuple[str, ...], values: Collection[Value] | None) -> l
     return None if values is None else [(", ".join(columns), *value) for value in values]
 
 
-def _acquire(
-    locking: Locking, whole: Resource, values: Collection[Value] | None, mode: Mode
-) -> list[Value | None]:
-    """Take the locks, in an order that all share; gives the values that the transaction did not have yet."""
-    locks, owner = locking.shared.locks, locking.transaction.id
-    if locks.holds(owner, whole, mode):
-        return []
-    if values is None:
-        locks.acquire(owner, whole, mode, timeout_s=locking.timeout_s)
-        return [None]
-    new: list[Value | None] = []
+def _lock(
+    locking: Locking,
+    table: Table,
+    whole: Resource,
+    values: Collection[Value] | None,
+    mode: Mode,
+    *,
+    unseen: Sequence[Resource],
+    noted: Resource,
+) -> bool:
+    """Take the locks, in an order that all share; False if one is skipped.
+
+    unseen: under which others have noted what a snapshot must show. noted: under which this transaction notes its own.
+    """
+    locks, transaction = locking.shared.locks, locking.transaction
+    acquire = partial(locks.acquire, transaction.id, timeout_s=locking.timeout_s, wait=locking.wait)
     intention = Mode.INTENTION_SHARED if mode is Mode.SHARED else Mode.INTENTION_EXCLUSIVE
-    for value in sorted(values):
-        if not locks.holds(owner, (whole, value), mode):
-            if not new:
-                locks.acquire(owner, whole, intention, timeout_s=locking.timeout_s)
-            locks.acquire(owner, (whole, value), mode, timeout_s=locking.timeout_s)
-            new.append(value)
-    return new
-
-
-def _check_seen(locking: Locking, table: Table, whole: Hashable, value: Value | None) -> None:
-    snapshot = locking.transaction.snapshot
-    if snapshot is not None and locking.shared.snapshots.is_stale(snapshot, whole, value):
-        raise SerializationError(
-            f'a transaction that this one does not see has changed what a key of "{table.name}" is about',
-            hint="Run the transaction again from its beginning.",
-        )
+    for value in [None] if values is None else sorted(values):
+        resource = whole if value is None else (whole, value)
+        is_new = not locks.holds(transaction.id, resource, mode)
+        if is_new and not ((value is None or acquire(whole, intention)) and acquire(resource, mode)):
+            return False
+        snapshot = transaction.snapshot
+        if snapshot is not None and any(
+            locking.shared.snapshots.is_stale(snapshot, one, value) for one in unseen
+        ):
+            raise SerializationError(
+                f'a transaction that this one does not see has changed what a key of "{table.name}" is about',
+                hint="Run the transaction again from its beginning.",
+            )
+        if is_new:
+            transaction.locked.append((noted, value))
+    return True

@@ -17,6 +17,7 @@ from . import (
     groups,
     grow,
     hot,
+    keys,
     larger,
     load,
     nodes,
@@ -146,6 +147,16 @@ def tpch(
 def load_command(scale: float, shards: int, threads: int, runs: int, folder: Path | None) -> None:
     """Load lineitem from Parquet."""
     load.run(scale, shards, threads, runs, folder or data.default_folder(scale))
+
+
+@main.command("keys")
+@_shards
+@click.option("--rows", default=1_000_000, show_default=True, type=click.IntRange(min=1000))
+@_runs
+@_iterations
+def keys_command(shards: int, rows: int, runs: int, iterations: int) -> None:
+    """What unique and foreign keys over shards cost: loads, single inserts, look-ups."""
+    keys.run(shards, rows, runs, iterations)
 
 
 @main.command("route")

@@ -5,6 +5,7 @@ Leaves to others: finding it (`running/changing/targets.py`).
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -36,4 +37,8 @@ class WriteTarget:
     turn: int | None = None
     breaks: TableKeys = _NO_KEYS
     change: RowChange = _NO_CHANGE
-    checks: tuple[Any, ...] = ()
+
+    @property
+    def places(self) -> Sequence[tuple[int, Key | None]]:
+        """What is locked for it: shards of the database, each with a key, or with None for all its rows."""
+        return [(number, None) for number in self.shards] if self.keys is None else self.keys

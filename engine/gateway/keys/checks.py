@@ -11,26 +11,33 @@ Leaves to others: which values a statement has changed (`running/changing/keys/`
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Hashable
+from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, replace
 
 from ...errors import IntegrityError, Violated
 from ...storage import duck
 from ...transactions import key_locks
-from .filters import Filters
+from .filters import Filters, Loaded, hashed
 from .finder import Finder, all_shards, asking, numbered
 from .kept import FEW, Key, Link, Unique, Value
+
+_MOST_SORTED = 1 << 24
+"""So many hashes are in memory at a time, twice: 256 MB."""
 
 _IS_NEW = f"rowid >= {duck.FIRST_NEW_ROW}"
 
 
 @dataclass(frozen=True, slots=True)
 class UniqueCheck:
-    """Values have come to a unique key. placed: each with its shard, once for each row; None if they are many."""
+    """Values have come to a unique key. placed: each with its shard, once for each row; None if they are many.
+
+    loaded: if they are many and came by an INSERT, its rows.
+    """
 
     finder: Finder
     unique: Unique
     placed: tuple[tuple[int, Value], ...] | None
+    loaded: Loaded | None = None
 
     @property
     def about(self) -> Hashable:
@@ -51,31 +58,52 @@ class UniqueCheck:
         """A check for both."""
         placed = None if self.placed is None or other.placed is None else self.placed + other.placed
         is_few = placed is not None and len(placed) <= FEW
-        return replace(self, placed=placed if is_few else None)
-
-    def lock(self) -> None:
-        """Raises as locks do."""
-        key, transactions = self.unique.key, self.finder.transactions
-        values = None if self.placed is None else {value for _, value in self.placed}
-        key_locks.lock_unique(transactions.keys.locking(), key.table, self.name, values)
+        return replace(self, placed=placed if is_few else None, loaded=None)
 
     def run(self) -> None:
         """Raise IntegrityError if two rows have one of the values."""
-        self.lock()
-        filters = self.finder.gateway.shared(Filters)
-        if self.placed is None:
+        if self.placed is not None:
+            _refuse_repeated(self.unique, self._count(self.placed))
+            return
+        filters, key = self.finder.gateway.shared(Filters), self.unique.key
+        loaded = None if self.unique.definition.deferrable else self.loaded
+        is_filtered = loaded is not None and filters.want_for(self.unique, loaded)
+        self._lock(None)
+        suspects = filters.note_load(self.finder, self.unique, loaded) if loaded and is_filtered else None
+        if loaded is None or suspects is None or len(suspects) > FEW:
             filters.forget(self.unique)
             check_unique(self.finder, self.unique)
-            return
-        rows = Counter(value for _, value in self.placed)
+        elif suspects:
+            is_suspect = f"{key.present} AND {hashed(key)} IN ({', '.join(map(str, suspects))})"
+            queries = loaded.asking(key.table, f"DISTINCT {', '.join(key.texts)}", is_suspect)
+            _refuse_repeated(self.unique, self.finder.count(key, self.finder.rows(key.table, queries)))
+
+    def would_hold(self) -> bool:
+        """As `run`, before a row has the value: whether none has it."""
+        return not self._count(self.placed or ())
+
+    def _lock(self, values: Collection[Value] | None) -> None:
+        key_locks.lock_unique(
+            self.finder.transactions.keys.locking(), self.unique.key.table, self.name, values
+        )
+
+    def _count(self, placed: Sequence[tuple[int, Value]]) -> Counter[Value]:
+        """Lock the values; how many rows have those of them that may be there twice."""
+        filters = self.finder.gateway.shared(Filters)
+        rows = Counter(value for _, value in placed)
+        filters.want(self.unique)
+        self._lock(rows)
         known = {value: filters.shards(self.unique, value) for value in rows}
-        filters.note(self.unique, self.placed)
+        filters.note(self.unique, placed)
         doubtful = {value for value, shards in known.items() if shards != [] or rows[value] > 1}
+        if not doubtful:
+            return Counter()
+        self.finder.transactions.held.bring()
         shards: set[int] | None = None
         if all(known[value] is not None for value in doubtful):
             shards = {shard for value in doubtful for shard in known[value] or ()}
-            shards.update(shard for shard, value in self.placed if value in doubtful)
-        _refuse_repeated(self.unique, self.finder.count(self.unique.key, doubtful, shards))
+            shards.update(shard for shard, value in placed if value in doubtful)
+        return self.finder.count(self.unique.key, doubtful, shards)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +152,25 @@ class LinkCheck:
         values = self.values if self.link.by_value else None
         lock(self.finder.transactions.keys.locking(), parent.table, parent.columns, values)
 
+    def try_lock(self) -> bool:
+        """As `lock` for values that come, if that need not wait; whether it has all of them."""
+        parent, locking = self.link.parent, self.finder.transactions.keys.locking()
+        return key_locks.lock_referred(
+            replace(locking, wait="skip"), parent.table, parent.columns, self.values
+        )
+
+    def await_lock(self) -> None:
+        """Return when `try_lock` would have succeeded a moment ago. Raises as locks do."""
+        parent = self.link.parent
+        key_locks.await_referred(
+            self.finder.transactions.keys.locking(), parent.table, parent.columns, self.values or ()
+        )
+
+    def would_hold(self) -> bool:
+        """As `run`, before a row refers to the values: whether the parent has them."""
+        self.lock()
+        return self.finder.has_all(self.link.parent, self.values or ())
+
     def run(self) -> None:
         """Raise IntegrityError if a row refers to one of the values, and the parent has it not."""
         self.lock()
@@ -142,19 +189,25 @@ class LinkCheck:
 def check_unique(finder: Finder, unique: Unique) -> None:
     """Raise IntegrityError if two rows of the table have the same value.
 
-    Hashes are compared first: they take a fifth of the time to leave the writers and to be grouped.
+    Their hashes are sorted, some of them at a time if they are many: that takes a quarter of the time of a GROUP BY.
     """
-    key, table = unique.key, unique.key.table
-    hashed = f"system.main.hash({', '.join(key.parts)})"
-    with finder.gathering() as gathering:
-        hashes = gathering.relation(table, asking(table, all_shards(table), numbered([hashed]), key.present))
-        after = -1
-        while suspects := gathering.rows(
-            f"SELECT v0 FROM {hashes} WHERE v0 > {after} GROUP BY v0 HAVING count(*) > 1 ORDER BY v0 LIMIT {FEW}"
-        ):
-            condition = f"{key.present} AND {hashed} IN ({', '.join(str(one) for (one,) in suspects)})"
-            _refuse_repeated(unique, finder.count_where(key, condition, None, all_shards(table)))
-            ((after,),) = suspects[-1:]
+    import numpy as np
+
+    key, table, shards = unique.key, unique.key.table, all_shards(unique.key.table)
+    own_hash = f"system.main.hash({', '.join(key.parts)})"
+    rows = sum(count for (count,) in finder.rows(table, asking(table, shards, "count(*)", "true")))
+    passes = rows // _MOST_SORTED + 1
+    for number in range(passes):
+        is_in_pass = f"{own_hash} % {passes} = {number}" if passes > 1 else "true"
+        queries = asking(table, shards, own_hash, f"{key.present} AND {is_in_pass}")
+        hashes = np.concatenate([finder.numbers(table, shard, query) for shard, query in queries.items()])
+        hashes.sort()
+        suspects = np.unique(hashes[1:][hashes[1:] == hashes[:-1]])
+        for start in range(0, len(suspects), FEW):
+            listed = ", ".join(map(str, suspects[start : start + FEW].tolist()))
+            _refuse_repeated(
+                unique, finder.count_where(key, f"{key.present} AND {own_hash} IN ({listed})", None, shards)
+            )
 
 
 def check_link(finder: Finder, link: Link) -> None:

@@ -23,10 +23,13 @@ from ...storage import duck
 from ...transactions.locks import Mode
 from ...transactions.transactions import rows_of
 from ...types import Parameters
-from ..connections.carrying import bring, described, make_like
+from ..connections.carrying import BATCH_ROWS, bring, described, make_like
 from .kept import Key, Value
 
 if TYPE_CHECKING:
+    import numpy as np
+    from numpy.typing import NDArray
+
     from ...transactions.writer import ShardWriter
     from ..connections import SessionConnections
     from ..gateway import Gateway
@@ -64,6 +67,16 @@ class Finder:
             key, condition, parameters, shards_of(key, values) if shards is None else shards
         )
 
+    def has_all(self, key: Key, values: Collection[Value]) -> bool:
+        """Whether a unique key has these values, which nobody can take away. Raises errors.Error."""
+        parameters: list[object] = []
+        queries = asking(key.table, shards_of(key, values), "1", key.among(values, parameters))
+        # Rows that wait in a memtable take no value away, and those of all tables would have to stop waiting.
+        if len(self.rows(key.table, queries, parameters, shows=False)) >= len(values):
+            return True
+        self.transactions.held.bring()
+        return len(self.rows(key.table, queries, parameters)) >= len(values)
+
     def count_where(
         self, key: Key, condition: str, parameters: Parameters, shards: Collection[int]
     ) -> Counter[Value]:
@@ -76,14 +89,25 @@ class Finder:
             found[tuple(value)] += rows
         return found
 
-    def rows(self, table: Table, queries: Queries, parameters: Parameters = None) -> list[tuple[Any, ...]]:
-        """The rows of all these queries, which take the same parameters. Raises errors.Error."""
-        own, others = self._parted(table, queries, in_snapshot=True)
+    def rows(
+        self, table: Table, queries: Queries, parameters: Parameters = None, *, shows: bool = True
+    ) -> list[tuple[Any, ...]]:
+        """The rows of all these queries, which take the same parameters. Raises errors.Error.
+
+        shows: whether with those that wait in memtables.
+        """
+        own, others = self._parted(table, queries, in_snapshot=True, shows=shows)
         found = [row for connection, query in own for row in duck.rows(connection, query, parameters)]
         if others:
             with self.gateway.asking(about_rows=False) as connection:
                 found += duck.rows(connection, _union(others), parameters)
         return found
+
+    def numbers(self, table: Table, shard: int, query: str) -> NDArray[np.uint64]:
+        """What a query of one shard gives in its one column, a UBIGINT. Raises errors.Error."""
+        own, _ = self._parted(table, {shard: query}, in_snapshot=False)
+        with self.gateway.asking(about_rows=False) as connection:
+            return numbers_of(own[0][0] if own else connection, query)
 
     @contextmanager
     def gathering(self) -> Iterator[Gathering]:
@@ -109,7 +133,7 @@ class Finder:
         ]
 
     def _parted(
-        self, table: Table, queries: Queries, *, in_snapshot: bool
+        self, table: Table, queries: Queries, *, in_snapshot: bool, shows: bool = True
     ) -> tuple[list[tuple[duck.Connection, str]], list[str]]:
         """The queries that need a connection of the session, each with that; and those for any connection."""
         homes, transaction = table.placements, self.transactions.current
@@ -136,7 +160,8 @@ class Finder:
             }
             if shared and transaction.snapshot is None:
                 self.transactions.snapshots.start_statement(shared)
-        self.transactions.shared.show([homes[shard] for shard in queries if shard not in own])
+        if shows:
+            self.transactions.shared.show([homes[shard] for shard in queries if shard not in own])
         return (
             [(connection, queries[shard]) for shard, connection in own.items()],
             [query for shard, query in queries.items() if shard not in own],
@@ -177,6 +202,14 @@ class Gathering:
 def asking(table: Table, shards: Collection[int], select: str, condition: str) -> dict[int, str]:
     """The same query for some shards of a table."""
     return {shard: f"SELECT {select} FROM {shard_table(table, shard)} WHERE {condition}" for shard in shards}
+
+
+def numbers_of(connection: duck.Connection, query: str) -> NDArray[np.uint64]:
+    """As `Finder.numbers`, on a connection."""
+    import numpy as np
+
+    batches = duck.arrow_stream(connection, query, None, BATCH_ROWS)
+    return np.concatenate([np.empty(0, np.uint64), *(batch.column(0).to_numpy() for batch in batches)])
 
 
 def numbered(expressions: Sequence[str]) -> str:

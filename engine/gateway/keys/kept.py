@@ -9,11 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import date
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 from ...catalog.model import ForeignKey, Table, UniqueKey
 from ...errors import ProgrammingError
+from ...sharding import CANNOT_TELL
+from ...sharding.keys import coerce
 from ...shards.definitions import defaults_and_generated
 from ...shards.names import shard_table
 from ...sql.lexer import significant
@@ -30,6 +34,13 @@ Value = tuple[str, ...]
 FEW = 256
 """Up to so many values are locked and looked for one by one."""
 
+_PRINTED_ALIKE: Mapping[str, type] = {
+    **dict.fromkeys(INTEGER_TYPES, int),
+    "VARCHAR": str,
+    "UUID": UUID,
+    "DATE": date,
+}
+"""Types whose values have the same text in Python and in DuckDB."""
 _ACTIONS = frozenset({"CASCADE", "SET NULL", "SET DEFAULT"})
 
 
@@ -75,6 +86,27 @@ class Key:
         if kind == "VARCHAR" and self.is_collated:
             return f"system.main.decode(system.main.encode({value}))"
         return f"CAST({value} AS VARCHAR)"
+
+    def value_of(self, given: Sequence[Any]) -> Value | None:
+        """The value that these of Python's are for the parts; None if that is not certain."""
+        texts: list[str] = []
+        for one, kind in zip(given, self.types, strict=True):
+            typed = (
+                CANNOT_TELL
+                if one is CANNOT_TELL or (kind == "VARCHAR" and self.is_collated)
+                else coerce(one, kind)
+            )
+            if type(typed) is not _PRINTED_ALIKE.get(kind) or (
+                type(typed) is date and not 1000 < typed.year < 9999
+            ):
+                return None
+            texts.append(str(typed))
+        return tuple(texts)
+
+    def values_of(self, rows: Iterable[Sequence[Any]] | None) -> list[Value] | None:
+        """`value_of` for each; None if one is not certain."""
+        found = [None] if rows is None else [self.value_of(row) for row in rows]
+        return None if None in found else [value for value in found if value is not None]
 
     def among(self, values: Collection[Value], parameters: list[object]) -> str:
         """The condition for rows that have one of these values. parameters: gets what it takes."""
@@ -173,6 +205,10 @@ class TableKeys:
         """Their values in this table."""
         own = [one.key for one in self.uniques] + [one.child for one in self.parents]
         return own + [one.parent for one in self.children]
+
+    def unique(self, definition: UniqueKey) -> Unique:
+        """One of its unique keys."""
+        return next(one for one in self.uniques if one.definition.name == definition.name)
 
     def broken_by(self, change: RowChange) -> TableKeys:
         """Those that a change can break."""

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Table
+from ...catalog.model import Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
 from ...gateway.composed import Composed, check, numbered_from
@@ -24,6 +24,7 @@ from ...planner.colocation import aligned
 from ...planner.conditions import Conditions, collect
 from ...planner.plan import TableRoute
 from ...planner.route import routers
+from ...planner.unique_keys import OfColumn, named_key
 from ...results.result import Result
 from ...shards.names import shard_table
 from ...sql.change import ChangeParts, parse_change
@@ -141,7 +142,7 @@ class PlannedChange:
 
     text: with its parameters numbered. routes: of its tables, the target's first. across: why no shard can make its
     part alone; None if each can. pinned: the shard keys of the rows that it reads and writes, if it names them and
-    neither reads others nor moves any.
+    neither reads others nor moves any. by_unique: the same for a unique key without the shard key, and its conditions.
     """
 
     table: Table
@@ -150,6 +151,7 @@ class PlannedChange:
     routes: tuple[TableRoute, ...]
     across: str | None
     pinned: PinnedRows | None = None
+    by_unique: tuple[UniqueKey, tuple[OfColumn, ...]] | None = None
 
     @property
     def places_rows(self) -> bool:
@@ -279,20 +281,21 @@ def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> Planne
     conditions = collect(analysis, Collations(gateway.asking).has)
     across = _why_not_alone(gateway, analysis, target, conditions, parts)
     route = routers(analysis, conditions)[target].route(parameters)
-    pinned = None
+    pinned = by_unique = None
     if across in (None, _DIFFERS) and len(analysis.refs) == 1:
         # What the rows of other keys say may change until the locks of these are held.
         pinned = PinnedRows.of_conditions(table, conditions.comparisons[target])
+        by_unique = named_key(table, conditions.comparisons[target])
     if across is None:
         others = [
             router.route(parameters)
             for ref, router in routers(analysis, conditions).items()
             if ref is not target
         ]
-        return PlannedChange(table, parts, text, (route, *others), None, pinned)
+        return PlannedChange(table, parts, text, (route, *others), None, pinned, by_unique)
     read = [_whole(ref.table, ref.name, "read at the gateway") for ref in analysis.refs if ref is not target]
     route = replace(route, reason=f"{route.reason}; computed at the gateway: {across}")
-    return PlannedChange(table, parts, text, (route, *read), across, pinned)
+    return PlannedChange(table, parts, text, (route, *read), across, pinned, by_unique)
 
 
 def _whole(table: Table, name: str, reason: str) -> TableRoute:

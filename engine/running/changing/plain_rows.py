@@ -135,7 +135,7 @@ class PlainTargets:
         if parts is None or parts.verb != "INSERT INTO" or parts.prefix or parts.alias or parts.by_name:
             return None
         table = self._gateway.find_table(parts.name)
-        if table is None or table.is_reference or self._gateway.shared(WriteTargets).is_linked(table):
+        if table is None or table.is_reference or self._gateway.shared(WriteTargets).related(table):
             return None
         if table.key in self._gateway.shared(TableTriggers).by_table():
             return None

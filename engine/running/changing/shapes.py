@@ -12,12 +12,12 @@ import threading
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import lru_cache
+from functools import lru_cache, partial
 
 from ...catalog.model import Table
 from ...gateway.connections.write_target import PinnedKey
 from ...gateway.gateway import Gateway
-from ...gateway.keys.kept import KeptKeys
+from ...gateway.keys.kept import KeptKeys, TableKeys
 from ...planner.comparison import Constant
 from ...sql.classify import StatementKind, begins_as_write
 from ...sql.determinism import is_replayable, may_be_zoned, mentions_time_zone, without_instants
@@ -30,6 +30,8 @@ from .columns import insertable_columns
 from .dealt import DealtRows
 from .dml import planned_change
 from .insert import mixes_up, pinned_values
+from .keys.given import ListedRows
+from .keys.known_inserts import InsertedKeys
 from .keys.row_changes import change_of
 from .pinned import Choice, PinnedRows
 from .replaying import own_names
@@ -68,7 +70,8 @@ class WriteShape:
     same settings. has_instants: whether it has once values stand in place of `now()` and its like. is_zoned: whether
     the time zone among these settings matters, whatever the parameters. returning: whether it gives rows.
     updates_several: whether it has several rows for those that are in conflict with them. row_text: for an INSERT of
-    one row that can be written together with others; None for any other.
+    one row that can be written together with others; None for any other. keys: those that duckraft keeps, if it can
+    break any.
     """
 
     table: Table
@@ -83,6 +86,7 @@ class WriteShape:
     updates_several: bool
     pinned: PinnedRows | DealtRows
     row_text: RowText | None
+    keys: InsertedKeys | None = None
 
     def known(self, parameters: Parameters, literals: Sequence[str]) -> KnownWrite | None:
         """The write for these values; None if its keys are not certain, are on several shards, or are none."""
@@ -190,8 +194,12 @@ class WriteShapes:
             return None
         if found is None or self._targets.related(found.table):
             return None
-        if self._gateway.shared(KeptKeys).of(found.table).broken_by(change_of(kind, text)):
-            return None
+        breaks = self._gateway.shared(KeptKeys).of(found.table).broken_by(change := change_of(kind, text))
+        if breaks:
+            keys = self._inserted_keys(found, text, breaks, markers) if change.only_inserts else None
+            if keys is None:
+                return None
+            found = replace(found, keys=keys)
         pinned: PinnedRows | DealtRows | None = found.pinned
         if isinstance(pinned, PinnedRows):
             pinned = with_slots(pinned, markers)
@@ -201,6 +209,15 @@ class WriteShapes:
         if row_text is not None:
             row_text = _with_gaps(row_text, markers)
         return replace(found, pinned=pinned, row_text=row_text)
+
+    def _inserted_keys(
+        self, shape: WriteShape, text: str, breaks: TableKeys, markers: Sequence[str]
+    ) -> InsertedKeys | None:
+        parts = parse_insert(text)
+        if parts is None or parts.resolves or shape.pinned.count != 1:
+            return None
+        rows = ListedRows(self._gateway, shape.table, parts, text)
+        return InsertedKeys.of(breaks, rows, partial(_with_slot, slots=_slots(markers)))
 
     def _insert(self, text: str) -> WriteShape | None:
         parts = parse_insert(text)
@@ -279,9 +296,13 @@ def _marked_value(marker: str) -> str | int:
     return marker[1:-1] if marker[0] == "'" else int(marker)
 
 
+def _slots(markers: Sequence[str]) -> dict[str | int, int]:
+    return {_marked_value(marker): slot for slot, marker in enumerate(markers)}
+
+
 def with_slots(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
     """The keys with each literal tied to its place; None if one has none. markers: as the literals were written."""
-    slots = {_marked_value(marker): slot for slot, marker in enumerate(markers)}
+    slots = _slots(markers)
     rows: list[tuple[Choice, ...]] = []
     for row in pinned.rows:
         choices: list[Choice] = []

@@ -57,7 +57,7 @@ def run_list(context: Context, sql: str, parameters: Parameters) -> Result | Non
         transactions.lock_catalog()
         head, text = listed.groups()
         target = context.gateway.shared(PlainTargets).find(head)
-        rows = None if target is None else _rows(text, found[1], parameters or ())
+        rows = None if target is None or target.table.kept_keys else _rows(text, found[1], parameters or ())
         if target is None or rows is None or not _write(context, target, head, rows):
             transaction.is_counted = not transaction.implicit
             return None

@@ -67,7 +67,12 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
         if shape.catalog_version != context.gateway.catalog.version:
             transaction.is_counted = False
             return None  # Definitions have changed while it waited.
-        transactions.lock([WriteTarget(shape.table, (known.shard,), known.keys)])
+        target = WriteTarget(shape.table, (known.shard,), known.keys)
+        if shape.keys is None:
+            transactions.lock([target])
+        elif not shape.keys.admit(context, target, parameters, known.literals):
+            transaction.is_counted = not transaction.implicit
+            return None
         head = None if known.row is None or shape.row_text is None else shape.row_text.head
         plain = None
         if head is not None and transactions.shared.stores[known.shard].memtable.asks_keys():

@@ -69,10 +69,6 @@ class WriteTargets:
             target = replace(target, keys=None)  # The rows that are compared must be locked.
         return replace(target, breaks=breaks, change=change)
 
-    def is_linked(self, table: Table) -> bool:
-        """Whether an INSERT into this table has to look at others, or at other shards."""
-        return bool(table.unique_keys or table.foreign_keys or self.related(table))
-
     def _with_related(self, target: WriteTarget) -> tuple[WriteTarget, ...]:
         """A target, and what foreign keys make DuckDB look at."""
         related = self.related(target.table)

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from ...catalog.model import Catalog, KeyKind, Table
+from ...catalog.model import Catalog, ForeignKey, KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
@@ -95,20 +95,20 @@ class AlteredKeys:
             for key in changed.unique_keys:
                 if key not in table.unique_keys or self.retyped in columns_in(table, key):
                     check_unique(finder, unique_of(gateway, changed, key, connection))
-        for child, foreign in [
-            *((changed, one) for one in changed.foreign_keys),
-            *keys_to(gateway.catalog, table),
-        ]:
+        for foreign in changed.foreign_keys:
             parent = (
                 changed if foreign.parent_key == table.key else gateway.catalog.tables[foreign.parent_key]
             )
-            own = (*foreign.columns * (child is changed), *foreign.parent_columns * (parent is changed))
-            if (child is changed and foreign not in table.foreign_keys) or self.retyped in map(
-                str.lower, own
-            ):
-                check_types(child, foreign, parent)
-                check_link(finder, link_of(gateway, child, foreign, parent))
+            own = foreign.columns + (foreign.parent_columns if parent is changed else ())
+            if foreign not in table.foreign_keys or self._retypes(own):
+                _check_foreign(finder, changed, foreign, parent)
+        for child, foreign in keys_to(gateway.catalog, table):
+            if self._retypes(foreign.parent_columns):
+                _check_foreign(finder, child, foreign, changed)
         return changed
+
+    def _retypes(self, columns: Sequence[str]) -> bool:
+        return any(name.lower() == self.retyped for name in columns)
 
 
 def altered_keys(table: Table, sql: str, rest: Sequence[Lexeme]) -> tuple[str, AlteredKeys]:
@@ -264,6 +264,11 @@ def _rename(gateway: Gateway, table: Table, words: Words) -> bool:
         raise _missing(table, before)
     _publish(gateway, gateway.catalog.with_table(changed))
     return True
+
+
+def _check_foreign(finder: Finder, child: Table, key: ForeignKey, parent: Table) -> None:
+    check_types(child, key, parent)
+    check_link(finder, link_of(finder.gateway, child, key, parent))
 
 
 def _check_has_no_primary(table: Table) -> None:

@@ -118,9 +118,9 @@ def _resolved(
     taken: Collection[str],
 ) -> ForeignKey:
     """What a clause means. Raises errors.Error."""
-    schema, name = gateway.schema_and_name(
-        clause.parent if len(clause.parent) > 1 else (table.schema, *clause.parent)
-    )
+    beside = (table.schema.lower(), clause.parent[-1].lower())
+    is_beside = len(clause.parent) == 1 and (beside == table.key or beside in gateway.catalog.tables)
+    schema, name = gateway.schema_and_name(beside if is_beside else clause.parent)
     is_itself = (schema.lower(), name.lower()) == table.key
     parent = table if is_itself else gateway.catalog.table(schema, name)
     if parent is None and (schema.lower(), name.lower()) in gateway.catalog.grouped:

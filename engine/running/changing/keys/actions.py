@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from ....gateway.connections.write_target import WriteTarget
-from ....gateway.home import HOME
 from ....gateway.keys.finder import Finder, asking, shards_of
 from ....gateway.keys.kept import FEW, Link, Value, key_of
 from ....sql.statement import Statement
@@ -63,26 +62,55 @@ class Action:
         """rows: the shard keys of all that it changes, if they are known."""
         child, table = self.link.child, self.link.child.table
         parameters: list[object] = []
-
-        def column(at: int, name: str, texts: list[str | None]) -> str:
-            parameters.append(texts)
-            return f"{child.read(at, f'unnest(CAST(${len(parameters)} AS VARCHAR[]))')} AS {name}"
-
-        places = range(len(child.parts))
-        olds, news = ([f'"duckraft {age} {at}"' for at in places] for age in ("old", "new"))
-        columns = [column(at, olds[at], [old[at] for old in self.values]) for at in places]
-        renewed = [new for new in self.values.values() if new is not None]
-        if self.verb == "CASCADE" and renewed:
-            columns += [column(at, news[at], [new[at] for new in renewed]) for at in places]
-        terms = [f"{part} = {_OLD}.{old}" for part, old in zip(child.parts, olds, strict=True)]
+        is_few = len(self.values) <= FEW
+        source, condition, news = self._listed(parameters) if is_few else self._joined(parameters)
         if rows is not None:
-            terms.append(key_of(finder.gateway, table, table.shard_key).among(rows, parameters))
-        name = ".".join(map(quote_identifier, (HOME, table.schema, table.name)))
-        rest = f"(SELECT {', '.join(columns)}) AS {_OLD} WHERE {' AND '.join(terms)}"
-        if self.verb == "CASCADE" and not renewed:
-            return Statement(f"DELETE FROM {name} USING {rest}"), parameters
-        sets = ", ".join(
-            f"{part} = {f'{_OLD}.{new}' if self.verb == 'CASCADE' else self.verb.removeprefix('SET ')}"
-            for part, new in zip(child.parts, news, strict=True)
-        )
-        return Statement(f"UPDATE {name} SET {sets} FROM {rest}"), parameters
+            condition += f" AND {key_of(finder.gateway, table, table.shard_key).among(rows, parameters)}"
+        name = ".".join(map(quote_identifier, (table.schema, table.name)))
+        if self.verb == "CASCADE" and not news:
+            return Statement(
+                f"DELETE FROM {name} {source and f'USING {source}'} WHERE {condition}"
+            ), parameters
+        news = news or [self.verb.removeprefix("SET ")] * len(child.parts)
+        sets = ", ".join(f"{part} = {new}" for part, new in zip(child.parts, news, strict=True))
+        return Statement(
+            f"UPDATE {name} SET {sets} {source and f'FROM {source}'} WHERE {condition}"
+        ), parameters
+
+    @property
+    def _renewed(self) -> dict[Value, tuple[str | None, ...]]:
+        """The new values that the child gets."""
+        return {old: new for old, new in self.values.items() if new is not None and self.verb == "CASCADE"}
+
+    def _listed(self, parameters: list[object]) -> tuple[str, str, list[str]]:
+        """No other relation, the condition for the rows, and SQL for their new values. parameters: gets all values."""
+        child = self.link.child
+
+        def given(at: int, text: str | None) -> str:
+            parameters.append(text)
+            return child.read(at, f"${len(parameters)}")
+
+        cases = [(child.among([old], parameters), new) for old, new in self._renewed.items()]
+        news = [
+            f"CASE {' '.join(f'WHEN {case} THEN {given(at, new[at])}' for case, new in cases)} END"
+            for at in range(len(child.parts) if cases else 0)
+        ]
+        return "", child.among(self.values, parameters), news
+
+    def _joined(self, parameters: list[object]) -> tuple[str, str, list[str]]:
+        """The same for many values, which are a relation."""
+        child = self.link.child
+        columns: list[str] = []
+
+        def column(at: int, texts: list[str | None]) -> str:
+            parameters.append(texts)
+            name = f'"duckraft {len(columns)}"'
+            columns.append(f"{child.read(at, f'unnest(CAST(${len(parameters)} AS VARCHAR[]))')} AS {name}")
+            return name
+
+        renewed = self._renewed.values()
+        terms = [
+            f"{part} = {column(at, [old[at] for old in self.values])}" for at, part in enumerate(child.parts)
+        ]
+        news = [column(at, [new[at] for new in renewed]) for at in range(len(child.parts) if renewed else 0)]
+        return f"(SELECT {', '.join(columns)}) AS {_OLD}", " AND ".join(terms), news

@@ -47,11 +47,12 @@ class Difference:
     ) -> None:
         self._finder = finder
         self._table = table = target.table
-        self._only_inserts = only_inserts
         self._texts = list(dict.fromkeys(text for key in keys for text in key.texts))
         shards = [shard for shard, number in enumerate(table.placements) if number in target.shards]
-        if only_inserts:
-            self._queries = self._asking(self._newer(shards))
+        self.newer = self._newer(shards) if only_inserts else None
+        """If the statement only inserts, by shard the condition for its rows."""
+        if self.newer is not None:
+            self._queries = self._asking(self.newer)
         else:
             region = None if target.keys is None else rows_with(table, target.keys)
             self._queries = self._asking(dict.fromkeys(shards, region or "true"))
@@ -61,11 +62,13 @@ class Difference:
             self._gathering = stack.enter_context(finder.gathering())
             self._relations = [self._gathering.relation(table, self._queries, is_kept=True)]
 
-    def finish(self) -> None:
-        """The statement has run."""
+    def finish(self, rows: int) -> None:
+        """The statement has run, and changed so many rows."""
         if self._before is None:
             self._relations.append(self._gathering.relation(self._table, self._queries))
-        elif self._only_inserts:
+        elif self.newer is not None:
+            if rows > _MOST_READ:
+                return
             written = self._finder.written(self._table)
             self._after = self._read({shard: sql for shard, sql in self._queries.items() if shard in written})
         else:

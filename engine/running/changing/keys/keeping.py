@@ -16,6 +16,7 @@ from ....gateway.connections.key_checking import Work
 from ....gateway.connections.transactions import SessionTransactions
 from ....gateway.connections.write_target import WriteTarget
 from ....gateway.keys.checks import LinkCheck, UniqueCheck
+from ....gateway.keys.filters import Loaded
 from ....gateway.keys.finder import Finder
 from ....gateway.keys.kept import FEW, Link, RowChange, TableKeys
 from ....results.result import Result
@@ -102,17 +103,19 @@ class _Keeper:
             finally:
                 connections.transactions.keys.on_staged = None
             if result.rowcount:
-                difference.finish()
-                self._note_come(breaks, difference, only_new=change.only_inserts)
+                difference.finish(result.rowcount)
+                self._note_come(breaks, difference, result.rowcount)
                 for link in breaks.children:
                     self._note_gone(link, change, difference, renewals)
         return result
 
-    def _note_come(self, breaks: TableKeys, difference: Difference, *, only_new: bool) -> None:
+    def _note_come(self, breaks: TableKeys, difference: Difference, rows: int) -> None:
+        only_new = difference.newer is not None
+        loaded = None if difference.newer is None else Loaded(rows, difference.newer)
         for unique in breaks.uniques:
             placed = difference.come(unique.key)
             if placed != ():
-                self._work.checks.append(UniqueCheck(self._finder, unique, placed))
+                self._work.checks.append(UniqueCheck(self._finder, unique, placed, loaded))
         for link in breaks.parents:
             placed = difference.come(link.child)
             if placed != ():

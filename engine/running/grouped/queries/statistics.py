@@ -11,7 +11,7 @@ from ....errors import Error
 from ....gateway.gateway import Gateway
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.model import Table, UniqueKey
     from ..connections.sessions import GroupSessions
 
 _KNOWN_S = 30.0
@@ -77,6 +77,10 @@ class GroupStatistics:
     def bounds(self, table: Table, _columns: Sequence[str]) -> Sequence[None]:
         """None are known."""
         return [None] * table.strategy.shard_count
+
+    def lacking(self, _table: Table, _key: UniqueKey, _values: Sequence[object]) -> dict[int, int]:
+        """None are known: groups keep no keys over shards."""
+        return {}
 
     def _sizes(self, table: Table, shard: int) -> tuple[int, int]:
         place = 0 if table.is_reference else table.placements[shard]
