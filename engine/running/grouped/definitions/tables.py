@@ -52,6 +52,7 @@ from ..names.own_types import written_out
 from .placing import groups_for, parts_in
 from .replacing import finish_replacement, renaming
 from .showing import made_by
+from .taking_part import defining_in, take_part
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
@@ -73,14 +74,15 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
             groups = groups_for(context, made)
         else:
             return created(None)
+        existing = None if made.temporary else gateway.find_grouped(made.name)
+        replaced = () if existing is None else existing.groups
         if groups:
             is_pinned = made.clause.is_placed
             made = replace(made, clause=replace(made.clause, groups=groups))
             _check(made)
             fill_system_tables(gateway, sql)
             with (
-                context.connections.transactions.defining(temporary=False),
-                gateway.write_lock,
+                defining_in(context, statement, (*groups, *replaced)),
                 following_triggers(gateway, statement),
             ):
                 # Another session may have taken the name while this one waited.
@@ -89,6 +91,8 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
                     if is_wanted(gateway, made)
                     else None
                 )
+    if replaced:
+        take_part(context, replaced)
     strays = gateway.catalog.strays
     result = define(context, statement, parameters)
     if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
@@ -256,7 +260,7 @@ def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) 
             listed = ", ".join(".".join(map(quote_identifier, name)) for name in others)
             context.run(f"DROP TABLE {'IF EXISTS ' if statement.if_exists else ''}{listed}").close()
     gateway, sessions = context.gateway, sessions_of(context)
-    with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+    with defining_in(context, statement, (group for one in found for group in one.groups)):
         for group in sorted({group for one in found for group in one.groups}):
             sessions.open(group)  # Nothing is dropped while one of them cannot be reached.
         catalog = gateway.catalog
