@@ -2,7 +2,7 @@
 
 Promises: all steps are committed, or none. Each sees what those before it have done. Rows that are passed on have the
 values and types that they have in their table, and are gone when the statement ends.
-Leaves to others: which steps there are (`firing.py`, `within.py`).
+Leaves to others: which steps there are (`firing.py`).
 """
 
 from __future__ import annotations

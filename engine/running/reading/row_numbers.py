@@ -5,8 +5,6 @@ Leaves to others: what the numbers are, and which tables get them (`planner/row_
 
 from __future__ import annotations
 
-from ...gateway.connections import SessionConnections
-from ...gateway.gateway import Gateway
 from ...sql.clauses import parse_create_table
 from ..context import Context
 
@@ -31,8 +29,3 @@ def created_with_rowids(context: Context, sql: str) -> str:
         return sql
     start = sql.rindex(query)
     return sql[:start] + with_rowids(context, query) + sql[start + len(query) :]
-
-
-def numbered(gateway: Gateway, connections: SessionConnections, sql: str) -> str:  # noqa: ARG001
-    """The text as it is, for callers that have not gone over to `with_rowids` yet."""
-    return sql

@@ -86,6 +86,11 @@ def test_a_rollback_brings_one_back(session: Session, sql: str) -> None:
     assert rows(session, "SELECT v FROM s.log") == [(2,)]
 
 
+def test_system_tables_take_none(session: Session) -> None:
+    sql = "CREATE TRIGGER h AFTER DELETE ON duckraft.tables DELETE FROM duckraft.shards"
+    assert error_of(session, sql).sqlstate == "42501"
+
+
 def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

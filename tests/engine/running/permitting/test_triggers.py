@@ -10,6 +10,7 @@ import pytest
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.access.conftest import made, refused
+from tests.engine.gateway.support import error_of
 
 ON_MINE = "CREATE TRIGGER g AFTER INSERT ON mine"
 
@@ -61,7 +62,7 @@ def test_a_body_reads_no_file_that_who_fires_it_may_not(
     ada, bob = users
     (tmp_path / "words.csv").write_text("word\nfile\n")
     ada.execute(f"{ON_MINE} INSERT INTO loot FROM read_csv('{tmp_path / 'words.csv'}')")
-    assert refused(bob, "INSERT INTO mine VALUES ('a')") == "42501"
+    assert "READ FILES" in error_of(bob, "INSERT INTO mine VALUES ('a')").message
     assert refused(ada, "INSERT INTO mine VALUES ('a')") == ""
 
 
