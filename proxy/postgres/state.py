@@ -13,6 +13,7 @@ from duckraft.engine.dialects.additions import is_about_catalog, translated
 from duckraft.engine.errors import Error, Notice
 from duckraft.engine.pg_catalog.types import as_in_catalog
 from duckraft.engine.results.result import Result
+from duckraft.engine.sql.isolation import Isolation
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.sql.transaction import Release, RollbackTo, Savepoint, parse_transaction
 from duckraft.engine.transactions.transaction import State
@@ -59,8 +60,6 @@ class ClientState:
         """The temporary tables that end with the open transaction."""
         self.uses_tables = False
         """Whether the open transaction has run anything but definitions and questions about PostgreSQL's catalog."""
-        self._defining: Transaction | None = None
-        """The one that had changed no rows when it last changed definitions."""
 
     @property
     def session(self) -> Session:
@@ -150,18 +149,16 @@ class ClientState:
     def defining(self, sql: str) -> Iterator[None]:
         """While a statement changes definitions. Raises errors.Error.
 
-        No transaction contains those of tables over groups, and many drivers begin one with the first statement of a
-        program. So one that has changed no rows ends before such a statement, and another goes on behind it.
+        At REPEATABLE READ no transaction contains those of tables over groups, and many drivers begin one with the
+        first statement of a program. So one that has used no table ends before such a statement, and another goes on.
         """
         transaction = self.transaction
-        if transaction is None or self.session.context.gateway.groups is None:
+        if (
+            transaction is None
+            or not self._is_untouched(transaction)
+            or not self._is_refused(transaction, sql)
+        ):
             yield
-            return
-        could_end = self._could_end(transaction)
-        if not could_end or not self._is_over_groups(sql):
-            yield
-            self._defining = transaction if could_end else None
-            self.uses_tables = self.uses_tables and not could_end
             return
         self.session.execute("COMMIT")
         try:
@@ -174,23 +171,17 @@ class ClientState:
         told = "this change of definitions is committed, with those before it: ROLLBACK does not undo them"
         self.tell(Notice(told, sqlstate="01000", severity="WARNING"))
 
-    def _is_over_groups(self, sql: str) -> bool:
+    def _is_refused(self, transaction: Transaction, sql: str) -> bool:
+        if (
+            transaction.isolation is not Isolation.REPEATABLE_READ
+            or self.session.context.gateway.groups is None
+        ):
+            return False
         from duckraft.engine.running.grouped.running import defines_over_groups  # Late: few have groups.
 
         with suppress(Error):  # Running it says what is wrong.
             return defines_over_groups(self.session.context, Statement(sql))
         return False
-
-    def _could_end(self, transaction: Transaction) -> bool:
-        """Whether a transaction has changed nothing but definitions, and another would see the same."""
-        context, is_untouched = self.session.context, self._is_untouched(transaction)
-        if is_untouched and self._defining is transaction:
-            return True
-        return (
-            (context.connections.transactions.has_only_read or is_untouched)
-            and (context.at_primary.transaction is None or context.at_primary.has_only_read)
-            and not (context.group_sessions is not None and context.group_sessions.changed)
-        )
 
     def _is_untouched(self, transaction: Transaction) -> bool:
         """Whether a transaction has seen nothing but PostgreSQL's catalog, so that another has the same snapshot."""
