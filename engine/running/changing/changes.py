@@ -92,6 +92,7 @@ def _run(
     """Run a change in the transaction that is open, which keeps the definitions. It fires nothing."""
     from . import dml
     from .keys.keeping import keeping
+    from .keys.locking import narrowed
     from .targets import WriteTargets
     from .whole import exactly, wants_exact
 
@@ -99,6 +100,7 @@ def _run(
     with context.connections.transactions.changing(sql) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
         targets = context.gateway.shared(WriteTargets).of(statement, parameters)
+        targets = narrowed(context, statement, parameters, targets)
         context.execution.shards = {shard for target in targets for shard in target.shards}
         if transaction.isolation is Isolation.SERIALIZABLE or (
             transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE
