@@ -242,8 +242,43 @@ def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | N
         # From its first statement on a transaction keeps the definitions, which may have changed before it has them.
         context.connections.transactions.lock_catalog(reads=True)
         shard = known_shard(context, sql, parameters)
-    if shard is None:
+    return (
+        _run_by_unique_key(context, sql, parameters)
+        if shard is None
+        else _run_on(context, shard, sql, parameters)
+    )
+
+
+def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """The same for one that names its rows by a unique key, if one shard has them all."""
+    transactions, catalog = context.connections.transactions, context.gateway.catalog
+    if not catalog.tables or not context.plans_are_shared:
         return None
+    named = context.plans.by_unique_key(sql, parameters, catalog.version)
+    if named is None or transactions.keys.work is not None:
+        return None
+    if (transaction := transactions.explicit) is not None:
+        # A snapshot may show rows that were gone when the filter was made.
+        if (
+            not _may_route(transaction)
+            or not transaction.isolation.sees_anew
+            or transactions.snapshots.is_held
+        ):
+            return None
+        transactions.lock_catalog(reads=True)
+    from ...gateway.keys.filters import locate  # Late: few tables have such keys.
+
+    located = locate(context.gateway, *named)
+    if located is None or len(located.shards) > 1:
+        return None
+    result = _run_on(context, named[0].placements[min(located.shards, default=0)], sql, parameters)
+    if located.still_holds():
+        return result
+    result.close()
+    return None
+
+
+def _run_on(context: Context, shard: int, sql: str, parameters: Parameters) -> Result:
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
     connection = context.connections.snapshots.on_shard(shard)
