@@ -1,12 +1,15 @@
-"""A little of each hunt with scripts; and that one finds a fault, and shrinks its script."""
+"""A little of each hunt with scripts; and that one finds a fault, and shrinks a script."""
 
 from __future__ import annotations
+
+from contextlib import closing
 
 import pytest
 
 from duckraft.engine.running.changing import events
 
-from .stepping.comparing import THEMES, hunt
+from .stepping.comparing import THEMES, Pair, hunt, shrink
+from .stepping.references import Step
 
 
 @pytest.mark.parametrize("theme", THEMES)
@@ -18,8 +21,22 @@ def test_a_script_does_what_it_does_on_the_reference(theme: str) -> None:
 
 def test_a_trigger_that_does_not_fire_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(events, "has_triggers", lambda *_: False)
-    hunts = (hunt(seed, themes=("triggers",)) for seed in range(3))
-    tally, (found,) = next(one for one in hunts if one[1])
-    script = found.partition("script:")[2]
-    assert "TRIGGER" in script
-    assert script.count(";") < tally.statements / 2
+    script = (
+        "CREATE TABLE t0 (id INTEGER)",
+        "CREATE TABLE t1 (id INTEGER)",
+        "CREATE TRIGGER g AFTER DELETE ON t0 INSERT INTO t1 VALUES (1)",
+        "DELETE FROM t0",
+    )
+    with closing(Pair("triggers", on_disk=False, looks_always=True)) as pair:
+        *before, found = (pair.take(Step(sql)) for sql in script)
+    assert before == [None] * 3
+    assert found.startswith("0 rows instead of 1\n  in SELECT * FROM t1")
+
+
+def test_a_script_is_shrunk_to_the_steps_that_matter() -> None:
+    script = [Step(str(number)) for number in range(40)]
+    needed = [script[3], script[17], script[39]]
+    assert shrink(script, "first", lambda some: "again" if {*needed} <= {*some} else None) == (
+        needed,
+        "again",
+    )

@@ -91,14 +91,14 @@ class Event:
 
     def check(self, chain: Sequence[Trigger]) -> None:
         """Raise NotSupportedError for what DuckDB refuses. chain: the triggers that have led to it."""
+        if not self.triggers:
+            return
         if any(one.table[1:] == self.table.key for one in chain):
             raise NotSupportedError(
                 "Recursive trigger chains are not yet supported (trigger cycle detected through"
                 f' trigger "{chain[-1].parts.name}" on table "{self.table.name}")',
                 hint="Drop one of the triggers.",
             )
-        if not self.triggers:
-            return
         if self.name == "MERGE":
             raise NotSupportedError(
                 "MERGE INTO is not supported on tables with triggers",
