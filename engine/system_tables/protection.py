@@ -61,6 +61,8 @@ def check_target(statement: Statement) -> None:
         is_home = lexemes[1].upper == "DATABASE" and lexemes[first].identifier.lower() == HOME
         if is_home:  # Everything at the gateway is found by this name.
             raise _refused(lexemes[first])
+    if statement.object_kind == "TRIGGER":
+        first = next((at + 1 for at, lexeme in enumerate(lexemes) if lexeme.upper == "ON"), first)
     found = name_at(lexemes, first)
     if found is None:
         return
