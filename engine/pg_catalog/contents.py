@@ -48,10 +48,13 @@ _MINE = "database_name = 'memory' AND NOT internal"
 SOURCES: Contents = {
     "source_tables": f"FROM {LISTS}.duckdb_tables() WHERE {_MINE}",
     "source_columns": f"""
-        SELECT c.*, coalesce(d.declared, c.data_type) AS told
+        SELECT c.*, coalesce(d.declared, c.data_type) AS told, q.sequence_schema, q.sequence_name,
+            coalesce(q.identity, '') AS identity
         FROM (FROM {LISTS}.duckdb_columns() WHERE {_MINE}) AS c LEFT JOIN {S}.source_declared AS d
             ON d.schema_name = lower(c.schema_name) AND d.table_name = lower(c.table_name)
             AND d.column_name = lower(c.column_name)
+        LEFT JOIN {S}.source_numbered AS q ON q.schema_name = lower(c.schema_name)
+            AND q.table_name = lower(c.table_name) AND q.column_name = lower(c.column_name)
     """,
     "source_views": f"FROM {LISTS}.duckdb_views() WHERE {_MINE}",
     "source_indexes": f"FROM {LISTS}.duckdb_indexes() WHERE database_name = 'memory'",
@@ -80,7 +83,8 @@ SOURCES: Contents = {
 }
 
 _ACTION = """CASE WHEN c.constraint_type <> 'FOREIGN KEY' THEN ' ' WHEN {0} = 'RESTRICT' THEN 'r'
-    WHEN {0} = 'CASCADE' THEN 'c' WHEN {0} = 'SET NULL' THEN 'n' ELSE 'a' END"""
+    WHEN {0} = 'CASCADE' THEN 'c' WHEN {0} = 'SET NULL' THEN 'n' WHEN {0} = 'SET DEFAULT' THEN 'd'
+    ELSE 'a' END"""
 _KEYS = f"FROM {S}.source_constraints WHERE constraint_type IN ('PRIMARY KEY', 'UNIQUE')"
 _INDEX_OF_KEY = f"oid + {_KEY_INDEXES - _CONSTRAINTS}"
 
@@ -154,13 +158,15 @@ DEFINITIONS: Contents = {
         SELECT i.index_oid, i.index_name, i.table_oid, i.table_name, i.schema_name, i.schema_oid, i.is_unique,
             i.is_primary, NULL::UINTEGER AS constraint_oid, i.parts AS columns, i.comment,
             list_transform(i.parts, lambda part: coalesce((
-                list_filter(t.columns, lambda c: lower(c.name) = lower(part)))[1].number, 0)) AS keys
+                list_filter(t.columns, lambda c: lower(c.name) = lower(part)))[1].number, 0)) AS keys,
+            (SELECT any_value(p.predicate) FROM {S}.source_partial AS p
+             WHERE p.schema_name = lower(i.schema_name) AND p.index_name = lower(i.index_name)) AS predicate
         FROM {S}.source_index_parts AS i JOIN (
             SELECT table_oid, list(struct_pack(name := column_name, number := column_index)) AS columns
             FROM {S}.source_columns GROUP BY ALL) AS t USING (table_oid)
         UNION ALL
         SELECT {_INDEX_OF_KEY}, constraint_name, table_oid, table_name, schema_name, schema_oid, true,
-            constraint_type = 'PRIMARY KEY', oid, constraint_column_names, NULL, keys {_KEYS}
+            constraint_type = 'PRIMARY KEY', oid, constraint_column_names, NULL, keys, NULL {_KEYS}
     """,
     "source_index_columns": f"""
         SELECT index_oid, table_oid, unnest(keys) AS key, unnest(columns) AS name,
@@ -173,7 +179,8 @@ DEFINITIONS: Contents = {
         SELECT c.table_oid AS attrelid, c.column_name AS attname, t.oid AS atttypid, t.length AS attlen,
             c.column_index AS attnum, t.dimensions AS attndims, t.modifier AS atttypmod, t.by_value AS attbyval,
             t.alignment AS attalign, t.storage AS attstorage, NOT c.is_nullable AS attnotnull,
-            c.column_default IS NOT NULL OR c.is_generated AS atthasdef,
+            (c.column_default IS NOT NULL AND c.identity = '') OR c.is_generated AS atthasdef,
+            c.identity AS attidentity,
             CASE WHEN c.is_generated THEN 's' ELSE '' END AS attgenerated, true AS attislocal,
             t.collation AS attcollation, -1 AS attstattarget
         FROM {S}.source_columns AS c JOIN {S}.source_types AS t ON t.told = c.told
@@ -192,7 +199,7 @@ DEFINITIONS: Contents = {
     "pg_attrdef": f"""
         SELECT row_number() OVER (ORDER BY table_oid, column_index) AS oid, table_oid AS adrelid,
             column_index AS adnum, {_DEFAULT} AS adbin, 2604 AS tableoid
-        FROM {S}.source_columns WHERE column_default IS NOT NULL OR is_generated
+        FROM {S}.source_columns WHERE (column_default IS NOT NULL AND identity = '') OR is_generated
     """,
     "pg_type": (
         f"SELECT *, {_TYPE} FROM {S}.system_types",
@@ -230,7 +237,8 @@ DEFINITIONS: Contents = {
             list_transform(keys, lambda k: 10000) AS indclass, list_transform(keys, lambda k: 0) AS indoption,
             CASE WHEN list_contains(keys, 0)
                 THEN array_to_string(list_transform(
-                    list_filter(list_zip(columns, keys), lambda p: p[2] = 0), lambda p: p[1]), ', ') END AS indexprs
+                    list_filter(list_zip(columns, keys), lambda p: p[2] = 0), lambda p: p[1]), ', ') END AS indexprs,
+            predicate AS indpred
         FROM {S}.source_index_keys
     """,
     "pg_constraint": f"""
@@ -266,6 +274,11 @@ DEFINITIONS: Contents = {
             SELECT oid, conrelid AS relid, conkey AS keys, 'a' AS deptype FROM {S}.pg_constraint
             UNION ALL SELECT oid, confrelid, confkey, 'n' FROM {S}.pg_constraint WHERE contype = 'f') AS r
         WHERE r.oid = c.oid
+        UNION ALL BY NAME
+        SELECT 1259 AS classid, q.sequence_oid AS objid, 1259 AS refclassid, c.table_oid AS refobjid,
+            c.column_index AS refobjsubid, CASE c.identity WHEN '' THEN 'a' ELSE 'i' END AS deptype
+        FROM {S}.source_columns AS c JOIN {S}.source_sequences AS q
+            ON lower(q.schema_name) = c.sequence_schema AND lower(q.sequence_name) = c.sequence_name
     """,
     "pg_sequence": f"""
         SELECT sequence_oid AS seqrelid, 20 AS seqtypid, start_value AS seqstart, increment_by AS seqincrement,

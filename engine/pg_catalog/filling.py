@@ -11,6 +11,7 @@ import re
 from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
+from ..gateway.column_sequences import column_sequences
 from ..gateway.gateway import Gateway
 from ..sql.full_names import with_full_names
 from ..storage import duck
@@ -104,6 +105,8 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway) -> None:
     _put(connection, "source_declared", _declared(gateway))
     _put(connection, "source_named", _named(gateway))
     _put(connection, "source_foreign_keys", _foreign_keys(gateway))
+    _put(connection, "source_partial", _partial(gateway))
+    _put(connection, "source_numbered", _numbered(gateway))
     _fill(connection, contents.SOURCES)
     used, enums = (duck.rows(connection, query) for query in (contents.TYPES_USED, contents.ENUMS))
     _put(connection, "source_types", static.types_of(used, enums))
@@ -136,6 +139,27 @@ def _declared(gateway: Gateway) -> static.Columns:
     )
 
 
+def _numbered(gateway: Gateway) -> static.Columns:
+    """The columns that draw from a sequence of their table's own, and what pg_attribute says of each."""
+    owners = {sequence.owner for sequence in gateway.catalog.sequences}
+    return static.columns(
+        "schema_name:VARCHAR table_name:VARCHAR column_name:VARCHAR sequence_schema:VARCHAR sequence_name:VARCHAR"
+        " identity:VARCHAR",
+        [
+            (
+                *table.key,
+                column.lower(),
+                *sequence.key,
+                {"ALWAYS": "a", "BY DEFAULT": "d"}.get(sequence.identity, ""),
+            )
+            for table in gateway.catalog.listed_tables()
+            if table.key in owners
+            for column, sequence in column_sequences(gateway, table).items()
+            if sequence.owner == table.key
+        ],
+    )
+
+
 def _named(gateway: Gateway) -> static.Columns:
     """The names that users gave constraints, with the constraints' numbers."""
     return static.columns(
@@ -150,7 +174,7 @@ def _named(gateway: Gateway) -> static.Columns:
 
 
 def _foreign_keys(gateway: Gateway) -> static.Columns:
-    """What DuckDB does not know of the foreign keys that duckraft keeps."""
+    """What DuckDB does not know of the keys that duckraft keeps."""
     return static.columns(
         "schema_name:VARCHAR table_name:VARCHAR constraint_name:VARCHAR deferrable:BOOLEAN deferred:BOOLEAN"
         " on_delete:VARCHAR on_update:VARCHAR",
@@ -158,6 +182,24 @@ def _foreign_keys(gateway: Gateway) -> static.Columns:
             (*table.key, key.name, key.deferrable, key.deferred, key.on_delete, key.on_update)
             for table in gateway.catalog.ready_tables()
             for key in table.foreign_keys
+        ]
+        + [
+            (*table.key, key.name, key.deferrable, key.deferred, None, None)
+            for table in gateway.catalog.ready_tables()
+            for key in table.unique_keys
+        ],
+    )
+
+
+def _partial(gateway: Gateway) -> static.Columns:
+    """The conditions of the unique indexes that have one."""
+    return static.columns(
+        "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR",
+        [
+            (table.key[0], key.name.lower(), key.condition)
+            for table in gateway.catalog.ready_tables()
+            for key in table.unique_keys
+            if key.condition
         ],
     )
 

@@ -18,7 +18,8 @@ _NUMBERS = "t.typname = 'numeric' AND a.atttypmod <> -1"
 _LENGTH = """CASE WHEN a.atttypmod <> -1 THEN CASE WHEN t.typname IN ('varchar', 'bpchar') THEN a.atttypmod - 4
     WHEN t.typname IN ('bit', 'varbit') THEN a.atttypmod END END"""
 _RULE = (
-    "CASE {0} WHEN 'r' THEN 'RESTRICT' WHEN 'c' THEN 'CASCADE' WHEN 'n' THEN 'SET NULL' ELSE 'NO ACTION' END"
+    "CASE {0} WHEN 'r' THEN 'RESTRICT' WHEN 'c' THEN 'CASCADE' WHEN 'n' THEN 'SET NULL'"
+    " WHEN 'd' THEN 'SET DEFAULT' ELSE 'NO ACTION' END"
 )
 _KEYS = "c.contype IN ('p', 'u', 'f')"
 _CONSTRAINT = f"{_DB} AS constraint_catalog, n.nspname AS constraint_schema, c.conname AS constraint_name"
@@ -100,7 +101,9 @@ DEFINITIONS: Contents = {
             CASE WHEN t.typname IN ('text', 'varchar', 'bpchar') THEN coalesce(4 * {_LENGTH}, 1073741824)
                 END AS character_octet_length,
             {_DB} AS udt_catalog, u.nspname AS udt_schema, t.typname AS udt_name, a.attnum::VARCHAR AS dtd_identifier,
-            'NO' AS is_self_referencing, 'NO' AS is_identity, 'NO' AS identity_cycle,
+            'NO' AS is_self_referencing, CASE a.attidentity WHEN '' THEN 'NO' ELSE 'YES' END AS is_identity,
+            CASE a.attidentity WHEN 'a' THEN 'ALWAYS' WHEN 'd' THEN 'BY DEFAULT' END AS identity_generation,
+            'NO' AS identity_cycle,
             CASE WHEN a.attgenerated = '' THEN 'NEVER' ELSE 'ALWAYS' END AS is_generated,
             CASE WHEN a.attgenerated <> '' THEN d.adbin END AS generation_expression,
             CASE WHEN c.relkind = 'r' AND a.attgenerated = '' THEN 'YES' ELSE 'NO' END AS is_updatable

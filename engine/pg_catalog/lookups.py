@@ -53,7 +53,8 @@ LOOKUPS: Contents = {
         SELECT c.table_oid AS duckraft_relation, c.column_name AS duckraft_column,
             {quoted("s.duckraft_space")} || '.' || {quoted("s.duckraft_plain")} AS duckraft_sequence
         FROM {S}.source_columns AS c JOIN {S}.look_relations AS s ON s.duckraft_kind = 'S'
-            AND starts_with(s.duckraft_plain, c.table_name || '_' || c.column_name || '_seq')
+            AND (c.sequence_name IS NOT NULL
+                OR starts_with(s.duckraft_plain, c.table_name || '_' || c.column_name || '_seq'))
             AND lower(replace(regexp_extract(c.column_default, '^nextval[(]''(.*)''[)]$', 1), '"', ''))
                 IN (lower(s.duckraft_plain), lower(s.duckraft_space || '.' || s.duckraft_plain), s.duckraft_other)
     """,
@@ -85,14 +86,13 @@ LOOKUPS: Contents = {
                 || {quoted("referenced_table")} || '(' || {_listed("referenced_column_names")} || ')'
                 || CASE on_update WHEN 'NO ACTION' THEN '' ELSE ' ON UPDATE ' || on_update END
                 || CASE on_delete WHEN 'NO ACTION' THEN '' ELSE ' ON DELETE ' || on_delete END
-                || CASE WHEN "deferrable" THEN ' DEFERRABLE' ELSE '' END
-                || CASE WHEN "deferred" THEN ' INITIALLY DEFERRED' ELSE '' END
-            END AS duckraft_definition
+            END || CASE WHEN "deferrable" THEN ' DEFERRABLE' ELSE '' END
+                || CASE WHEN "deferred" THEN ' INITIALLY DEFERRED' ELSE '' END AS duckraft_definition
         FROM {S}.source_constraints
         UNION ALL
         SELECT i.index_oid, 0, 'CREATE ' || CASE WHEN i.is_unique THEN 'UNIQUE ' ELSE '' END || 'INDEX '
             || {quoted("i.index_name")} || ' ON ' || {quoted("n.nspname")} || '.' || {quoted("i.table_name")}
-            || ' USING btree (' || p.parts || ')'
+            || ' USING btree (' || p.parts || ')' || coalesce(' WHERE ' || i.predicate, '')
         FROM {S}.source_index_keys AS i JOIN {S}.pg_namespace AS n ON n.oid = i.schema_oid JOIN (
             SELECT k.index_oid, string_agg({_PART}, ', ' ORDER BY k.number) AS parts
             FROM {S}.source_index_columns AS k GROUP BY ALL) AS p USING (index_oid)

@@ -12,6 +12,7 @@ from ..sql.lexer import Kind, significant
 from ..types import Row, quote_string
 from ..version import __version__
 from .contents import ENUM_ARRAYS, HOME, INFORMATION_NAMESPACE, OWNER, SYSTEM_NAMESPACE, Contents
+from .layout import SCHEMA as S
 from .layout import BuiltinType, builtin_types, relations
 from .types import array_of, told_type
 
@@ -217,6 +218,17 @@ SETTINGS = dict(SETTING_VALUES)
 
 _SETTING_ROWS = ", ".join(f"('{name}', '{value}')" for name, value in SETTING_VALUES)
 
+EXTENSIONS = {
+    "plpgsql": "the statements, IF and EXCEPTION of a DO",
+    "pgcrypto": "gen_random_uuid()",
+    "uuid-ossp": "uuid_generate_v4()",
+    "json": "the JSON functions of DuckDB",
+    "icu": "time zones and collations",
+    "parquet": "Parquet files",
+}
+"""Those that need not be installed, and what there is of each."""
+_EXTENSION_ROWS = ", ".join(f"('{name}', '{has}')" for name, has in EXTENSIONS.items())
+
 CONTENTS: Contents = {
     "look_keywords": "SELECT keyword_name AS duckraft_word FROM duckdb_keywords() WHERE keyword_category = 'reserved'",
     "look_versions": f"""
@@ -245,6 +257,15 @@ CONTENTS: Contents = {
     """,
     "pg_tablespace": f"""
         SELECT * FROM (VALUES (1663, 'pg_default', {OWNER}, 1213)) AS t(oid, spcname, spcowner, tableoid)
+    """,
+    "pg_available_extensions": f"""
+        SELECT name, '1.0' AS default_version, '1.0' AS installed_version, comment
+        FROM (VALUES {_EXTENSION_ROWS}) AS e(name, comment)
+    """,
+    "pg_extension": f"""
+        SELECT 14000 + row_number() OVER (ORDER BY name) AS oid, name AS extname, {OWNER} AS extowner,
+            {SYSTEM_NAMESPACE} AS extnamespace, installed_version AS extversion, 3079 AS tableoid
+        FROM {S}.pg_available_extensions
     """,
     "pg_range": """
         SELECT * FROM (VALUES (3904, 23), (3906, 1700), (3908, 1114), (3910, 1184), (3912, 1082), (3926, 20))

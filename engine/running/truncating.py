@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import partial
 
 from ..catalog.model import Table
 from ..errors import Error
@@ -12,33 +11,41 @@ from ..results.result import Result
 from ..sql.several import restarts_identity
 from ..sql.statement import Statement
 from ..sql.words import Words
-from ..types import Parameters
+from ..types import Parameters, quote_identifier
 from .changing import changes
 from .context import Context
+from .defining.definitions import changing_definitions
 
 
 def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run it; the sequences follow when it is committed."""
+    """Run it. In a transaction the sequences begin anew for its next statement, and ROLLBACK undoes that."""
     if not restarts_identity(statement.text):
         return changes.change(context, statement, parameters)
     from .changing.dml import truncated_tables  # Late: it needs the planner.
+    from .defining.sequences import drawn_by
 
-    tables = truncated_tables(context.gateway, statement.text)
-    result = changes.change(context, statement, parameters)
-    transactions = context.connections.transactions
-    if transactions.explicit is None:
-        _restart_identity(context, tables)
-    else:
-        transactions.after_commit.append(partial(_restart_identity, context, tables))
-    return result
+    gateway = context.gateway
+    tables = truncated_tables(gateway, statement.text)
+    if context.connections.transactions.explicit is None:
+        result = changes.change(context, statement, parameters)
+        with gateway.write_lock, suppress(Error):  # One that cannot begin anew now goes on, which is a gap.
+            _restart_identity(context, tables)
+        return result
+    with gateway.write_lock:
+        sequences = drawn_by(gateway, tables)
+    if sequences:  # First: rows that a transaction has deleted before a definition would have to be copied.
+        with changing_definitions(
+            context, Statement(f"ALTER SEQUENCE {quote_identifier(sequences[0].name)} RESTART")
+        ):
+            _restart_identity(context, tables)
+    return changes.change(context, statement, parameters)
 
 
 def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
-    """Have the sequences begin anew from which these tables draw. One that cannot now goes on, which is a gap."""
+    """Have the sequences begin anew from which these tables draw. The caller holds the write lock."""
     from .defining.sequence_options import change_options
     from .defining.sequences import drawn_by
 
     gateway = context.gateway
-    with gateway.write_lock, suppress(Error):
-        for sequence in drawn_by(gateway, tables):
-            change_options(gateway, context.connections, sequence, Words("RESTART", ""))
+    for sequence in drawn_by(gateway, tables):
+        change_options(gateway, context.connections, sequence, Words("RESTART", ""))

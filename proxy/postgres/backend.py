@@ -350,6 +350,7 @@ class Backend:
             return self._run(prepared, values)
 
     def _run(self, prepared: Prepared, values: list[Any] | None) -> Result:
+        prepared = self._preparer.for_this_run(prepared, values)
         if prepared.written is not None:
             prepared.written.check(values or ())
         try:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.admin import console
-from duckraft.engine.dialects.additions import is_about_catalog, translated
+from duckraft.engine.dialects.additions import goes_by_values, is_about_catalog, translated
 from duckraft.engine.dialects.additions.moments import ZONED
 from duckraft.engine.dialects.additions.untyped import types_of_texts
 from duckraft.engine.errors import NotSupportedError, OperationalError
@@ -81,13 +81,14 @@ OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKin
 """Kinds of statements that no transaction contains, and that give no rows."""
 _TEMPORARY = re.compile(r"\s*create\s+(local\b|global\b)?\s*temp(?:orary)?\s", re.IGNORECASE)
 _PRESERVING = re.compile(r"\son\s+commit\s+preserve\s+rows[\s;]*\Z", re.IGNORECASE)
-_INDEX = re.compile(r"\s*create\s+(?:unique\s+)?index\s", re.IGNORECASE)
+_INDEX = re.compile(r"\s*(?:create\s+(?:unique\s+)?|drop\s+)index\s", re.IGNORECASE)
 _KIND_OF_INDEX = re.compile(
-    r"""(?<=\s)using\s+btree(?=\s*\()
+    r"""(?<=index\s)concurrently(?=\s)
+    | (?<=\s)using\s+btree(?=\s*\()
     | (?<=[\w")]\s)\w+_ops\b(?=\s*[,)]|\s+(?:asc|desc|nulls)\b)""",
     re.IGNORECASE | re.VERBOSE,
 )
-"""What PostgreSQL calls the only kind that we have, and how the values of a column compare."""
+"""What PostgreSQL calls the only kind that we have and a way to make it, and how the values of a column compare."""
 _SEQUENCE = re.compile(r"\s*create\s+sequence\s", re.IGNORECASE)
 _OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
 _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGNORECASE)
@@ -148,14 +149,17 @@ class Preparer:
         self.has_lookups = False
         """Whether any statement was found to look up rows."""
 
-    def prepare(self, sql: str, declared: Sequence[int]) -> Prepared:
-        """Look at one statement. Raises errors.Error if parameters are open and it could not run."""
+    def prepare(self, sql: str, declared: Sequence[int], values: Sequence[Any] = ()) -> Prepared:
+        """Look at one statement. values: as for `translated`.
+
+        Raises errors.Error if parameters are open and it could not run.
+        """
         if self._is_console:
             return self._prepare_admin(sql)
         context = self._state.session.context
         path, resolution = context.search_path, self._state.session.resolution(sql, only_names=True)
         with nullcontext() if resolution is None else resolution.positions():
-            prepared = self._prepare(sql if resolution is None else resolution.text, declared)
+            prepared = self._prepare(sql if resolution is None else resolution.text, declared, values)
         prepared.source, prepared.path, prepared.resolution = sql, path, resolution
         return prepared
 
@@ -173,7 +177,7 @@ class Preparer:
             check_columns(prepared, self.known_columns(anew) or ())
         return anew
 
-    def _prepare(self, sql: str, declared: Sequence[int]) -> Prepared:
+    def _prepare(self, sql: str, declared: Sequence[int], values: Sequence[Any] = ()) -> Prepared:
         short = with_first_row(sql)
         if len(sql) >= LONG and (short is None or _LONG_NUMBER.search(sql)):
             listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
@@ -197,7 +201,7 @@ class Preparer:
         kind = classify(sql).kind
         if kind is StatementKind.TRANSACTION:
             return Prepared(sql, sql, kind, ())
-        text = translated(self._state.session.context, sql)
+        text = translated(self._state.session.context, sql, values)
         is_catalog = text is not sql and is_about_catalog(text)
         bounded = self._texts.written(self._state.session, text, kind)
         if bounded is not None:
@@ -220,6 +224,13 @@ class Preparer:
             translation=translation,
             written=bounded,
         )
+
+    def for_this_run(self, prepared: Prepared, values: Sequence[Any] | None) -> Prepared:
+        """A statement, looked at anew if its text depends on values or on temporary tables. Raises errors.Error."""
+        is_of_session = prepared.is_catalog and self._state.session.context.has_own_state
+        if is_of_session or (values and prepared.own is None and goes_by_values(prepared.sql)):
+            return self.prepare(prepared.source, prepared.types, values or ())
+        return prepared
 
     def in_duckdb(self, sql: str) -> str:
         """The text that is run for a statement without parameters. Raises errors.Error."""

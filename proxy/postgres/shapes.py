@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.dialects.additions.forms import NO_COLUMN
 from duckraft.engine.types import Column
 
 from . import writer
@@ -18,6 +19,8 @@ from .statements.statement import Statement
 from .values import RowEncoder, fields
 
 if TYPE_CHECKING:
+    import pyarrow as pa
+
     from .preparing import Prepared
     from .state import ClientState
 
@@ -28,6 +31,18 @@ class Shape:
 
     description: bytes
     encoder: RowEncoder
+
+
+class _WithoutColumns(RowEncoder):
+    """For the rows of `SELECT FROM t`, to which DuckDB had to be given a column."""
+
+    def rows(self, rows: Sequence[Sequence[Any]]) -> bytes:
+        """So many messages without values."""
+        return super().rows([()]) * len(rows)
+
+    def batch(self, batch: pa.RecordBatch) -> bytes:
+        """The same."""
+        return self.rows([()] * batch.num_rows)
 
 
 def shape_of(
@@ -54,6 +69,8 @@ def shape_of_text(
     state: ClientState, text: str, columns: Sequence[Column], formats: tuple[int, ...], query: str = ""
 ) -> Shape:
     """That of the rows that a text gives, as DuckDB understands it. query: the same as the client wrote it."""
+    if columns and all(column.name == NO_COLUMN for column in columns):
+        return Shape(writer.row_description([]), _WithoutColumns(()))
     found = origins(state.session.context, text) if text else ()
     told = told_columns(columns, found, query)
     if len(found) != len(columns):

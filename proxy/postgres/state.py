@@ -124,16 +124,19 @@ class ClientState:
         return result
 
     @contextmanager
-    def undoing(self) -> Iterator[list[str]]:
-        """If the block raises, the statements that it has put into this list are run, the last first."""
-        undo: list[str] = []
+    def as_one(self) -> Iterator[None]:
+        """The statements of the block are all made or none: in the open transaction, or in one of their own."""
+        if self.in_transaction:
+            yield
+            return
+        self.session.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        self._transaction = self.transaction
         try:
-            yield undo
-        except Error:
-            for statement in reversed(undo):
-                with suppress(Error):
-                    self.run(statement)
+            yield
+        except BaseException:
+            self.session.execute("ROLLBACK")
             raise
+        self.session.execute("COMMIT")
 
     def check_usable(self) -> None:
         """Raise OperationalError 25P02 in a transaction in which a statement has failed."""

@@ -8,7 +8,9 @@ have and mean otherwise (`postgresql`).
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from functools import partial
+from typing import Any
 
 from ...gateway.databases import MAIN
 from ...pg_catalog.layout import INFORMATION, SCHEMA
@@ -22,16 +24,21 @@ _CONCERNED = re.compile(
     r"pg_|information_schema|::\s*\"?(?:reg|oid|name|char|int2vector|cstring|xid|jsonb|_)|\bas\s+(?:reg|jsonb)|\bbytea\b|\bpublic\b"
     r"|\b(?:version|to_reg\w+|set_config|current_(?:schemas?|setting|database|catalog|user|role)|session_user|format_type"
     r"|quote_\w+|has_\w+_privilege|(?:sh)?obj_description|col_description|inet_\w+|txid_current|getdatabaseencoding"
-    r"|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
+    r"|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
     r"|jsonb?_(?:build_\w+|(?:object_)?agg|typeof|object_keys|array_(?:length|elements\w*)))\b"
-    r"|\bsubstring\s*\(.*'|\bselect\s+from\b"
-    r"|(?:::|\bas)\s*(?:numeric|dec|decimal|float)\b|\bcollate\s+\"default"
+    r"|\bsubstring\s*\(.*'"
     rf"|\b(?:{'|'.join(WORDS)})\s*[.]"
+    r"|(?:::|\bas)\s*(?:numeric|dec|decimal|float)\b|\bcollate\s+\"default"
     r"|\}'\)*\s*::[^'$;]*\[|\b(?:any|all)\s*\(\s*e?'\{|\bdefault\s+'\{|\bunnest\s*\(.*,|#>|\bduckraft\"?\s*\.[^.,;()]+\.",
     re.IGNORECASE | re.DOTALL,
 )
 """A text in which this finds nothing is none of ours."""
 
+_WITHOUT_COLUMNS = re.compile(r"select\s*(?:from\b|where\b|[);]|\Z)")
+_GROUPS = re.compile(r"\bgroup\s+by\b", re.IGNORECASE)
+_OF_JSONB = re.compile(
+    r"@>|<@|#>\s*array|[\w\")'\]]\s*\?\s*[|&'$]|[<=>].*\bjsonb\b|\bjsonb\b.*[<=>]", re.IGNORECASE | re.DOTALL
+)
 _DEFINES = re.compile(r"\s*(?:create|alter)\s[^(]*\btable\b", re.IGNORECASE)
 _OF_CATALOG = (SCHEMA, INFORMATION, "UINTEGER", "USMALLINT", "UBIGINT")
 """Our relations and functions, and the types that stand for OIDs and vectors of these."""
@@ -69,13 +76,13 @@ _HINTS = (
     "to_date",
     "json_",
     "btrim",
+    "uuid_generate",
     "'{",
     "#>",
     "unnest",
     "duckraft",
     "substring",
     "code(",
-    "select from",
     "aclexplode",
     "oidvectortypes",
     *(f"{word.lower()}." for word in WORDS),
@@ -83,10 +90,11 @@ _HINTS = (
 """Of these every such text has one. Looking for them takes a microsecond, thirty times less than the expression."""
 
 
-def translated(context: Context, sql: str) -> str:
+def translated(context: Context, sql: str, values: Sequence[Any] | None = None) -> str:
     """The text to run in the place of `sql`, with all that it reads up to date.
 
-    It is the very same object where it mentions nothing of PostgreSQL's catalog or types. Raises errors.Error.
+    It is the very same object where it mentions nothing of PostgreSQL's catalog or types. values: of its parameters,
+    from whoever asks anew for each run of a text of which `goes_by_values` says so. Raises errors.Error.
     """
     if _DEFINES.match(sql) is not None:
         sql = with_types_in_full(sql)
@@ -98,6 +106,7 @@ def translated(context: Context, sql: str) -> str:
         from .ctids import with_ctids
 
         sql = with_ctids(context, sql)
+    sql = _by_tables(context, sql, values)
     if "\\" in sql or "'{" in sql or ZONED.search(sql) is not None:
         from .untyped import with_types
 
@@ -105,10 +114,53 @@ def translated(context: Context, sql: str) -> str:
     return _rewritten(context, sql)
 
 
+def goes_by_values(sql: str) -> bool:
+    """Whether what is to be run for a text may depend on the values of its parameters."""
+    return "$" in sql and ("@>" in sql or "<@" in sql)
+
+
+def _by_tables(context: Context, sql: str, values: Sequence[Any] | None) -> str:
+    """The text without those of PostgreSQL's forms whose meaning depends on the tables that it names."""
+    folded = sql.lower()
+    has_groups = "group" in folded and _GROUPS.search(sql) is not None
+    has_operators = "jsonb" in folded or "?" in sql or "@" in sql or "#>" in sql
+    has_serials = "pg_get_serial_sequence" in folded
+    has_identities = _may_give_identities(context, folded)
+    has_cascade = "truncate" in folded and ("cascade" in folded or "only" in folded)
+    if not (has_groups or has_operators or has_serials or has_identities or has_cascade):
+        return sql
+    from ...running.forwarding import forwarding
+    from . import grouping, identities, jsonb, serials, tables, truncating
+
+    if has_groups or has_serials or has_cascade:
+        forwarding.catch_up(context)
+    if has_identities:
+        sql = identities.without_overriding(context, sql)
+    if has_cascade:
+        sql = truncating.with_referring_tables(context, sql)
+    if has_groups:
+        sql = grouping.with_dependent_columns(sql, partial(tables.table_named, context))
+    if has_serials:
+        sql = serials.with_sequences(context, sql)
+    if has_operators and _OF_JSONB.search(sql) is not None:
+        sql = jsonb.with_operators(sql, partial(tables.is_json, context, folded), values)
+    return sql
+
+
+def _may_give_identities(context: Context, folded: str) -> bool:
+    """Whether a text may write to a table with a column that is GENERATED ALWAYS, or says what it does to such."""
+    if "insert" not in folded and "update" not in folded:
+        return False
+    for sequence in context.gateway.catalog.sequences:
+        if sequence.identity == "ALWAYS" and sequence.owner is not None and sequence.owner[1] in folded:
+            return True
+    return "overriding" in folded
+
+
 def _rewritten(context: Context, sql: str) -> str:
     folded, database = sql.lower(), context.gateway.name
-    may_name_database = database != MAIN and database.lower() in folded
-    if not may_name_database and (not _may_concern(folded) or _CONCERNED.search(sql) is None):
+    is_concerned = (_may_concern(folded) and _CONCERNED.search(sql)) or _WITHOUT_COLUMNS.search(folded)
+    if not is_concerned and (database == MAIN or database.lower() not in folded):
         return sql
     from ...pg_catalog import filling
     from ...pg_catalog.activity import process
@@ -133,6 +185,10 @@ def _rewritten(context: Context, sql: str) -> str:
     )
     if found is not sql and is_about_catalog(found):
         filling.refresh(gateway, sql, context.connections.transactions.session)
+    if context.temporaries and INFORMATION in found:
+        from .temporaries import with_temporaries
+
+        return with_temporaries(found)
     return found
 
 

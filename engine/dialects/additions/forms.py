@@ -9,7 +9,7 @@
     t.xmin                                nothing has changed: 0
     format('%I', …)                       our macro; elsewhere it is DuckDB's function
     (d).*                                 the fields of a value, in any text: d.*
-    EXISTS (SELECT FROM …)                rows without columns, in any text: SELECT 1 FROM
+    EXISTS (SELECT FROM …)                rows without columns, in any text: one that stands for none
 
 Leaves to others: names and casts (`rewriting.py`, `missing_types.py`), functions that any text may call
 (`renamed_functions.py`).
@@ -24,6 +24,9 @@ from ...pg_catalog.layout import SCHEMA
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis
 from ..edits import Edit, commas, folded_at, text_at
 from .words import as_name
+
+NO_COLUMN = "?none?"
+"""What the column is called that a query gets which has none."""
 
 _SCALARS = (
     {"string_to_array", "regexp_split_to_array", "generate_subscripts"} | MACROS.keys()
@@ -75,8 +78,9 @@ def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
     """Values all of whose fields are asked for, and rows of which none is."""
     for index, lexeme in enumerate(lexemes):
         is_name = text_at(lexemes, index - 1).upper() in ("AS", ".")
-        if lexeme.upper == "SELECT" and text_at(lexemes, index + 1).upper() == "FROM" and not is_name:
-            yield Edit(lexeme.end, lexeme.end, " 1")
+        is_empty = text_at(lexemes, index + 1).upper() in ("FROM", "WHERE", ")", ";", "")
+        if lexeme.upper == "SELECT" and is_empty and not is_name:
+            yield Edit(lexeme.end, lexeme.end, f' 1 AS "{NO_COLUMN}"')
     for index in range(1, len(lexemes) - 3):
         behind = [lexeme.text for lexeme in lexemes[index + 1 : index + 4]]
         if behind == [")", ".", "*"] and lexemes[index - 1].text == "(" and folded_at(lexemes, index):

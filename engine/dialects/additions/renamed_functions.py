@@ -60,7 +60,7 @@ _OF_JSON = {
     "typeof": _Form("CASE json_type", behind=f"{_JSON_TYPES} END"),
 }
 _FORMS = {f"{kind}_{name}": form for name, form in _OF_JSON.items() for kind in ("json", "jsonb")}
-_FORMS |= {"to_jsonb": _Form("to_json"), "btrim": _Form("trim")}
+_FORMS |= {"to_jsonb": _Form("to_json"), "btrim": _Form("trim"), "uuid_generate_v4": _Form("uuidv4")}
 del _FORMS["json_array_length"]  # DuckDB has it.
 _ESCAPED = (
     ", '..'), lambda duckraft_byte: CASE WHEN duckraft_byte = '5C' THEN '\\\\' WHEN duckraft_byte BETWEEN '01' AND '7F'"

@@ -10,10 +10,11 @@ import re
 from collections.abc import Iterator
 
 from ...sql.classify import StatementKind, classify
+from ..additions.words import WORDS
 from ..edits import Edit
 from .calls import CALLS
 from .casts import cast
-from .names import names
+from .names import names, quoted
 from .operators import arrow, descending, divide, limit, path, quantified, series, subscript
 from .patterns import like, similar
 from .statement import Rule, Statement
@@ -44,8 +45,9 @@ _RULES: dict[str, Rule] = {
     "!~~": like,
     "!~~*": like,
 }
+_NAMES = (*CALLS, *sorted(WORDS - {"BY"}))
 _CONCERNED = re.compile(
-    rf"/|::|->|#>|~~|\[\s*-|\b(?:all|any|desc|i?like|similar|cast|{'|'.join(CALLS).lower()})\b|\bselect\b[^']*\(",
+    rf"/|::|->|#>|~~|\[\s*-|\b(?:all|any|desc|i?like|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
     re.IGNORECASE,
 )
 """A text in which this finds nothing means the same in both."""
@@ -76,4 +78,5 @@ def edits(sql: str) -> Iterator[Edit]:
     statement = Statement(sql, kind, _RULES)
     if kind is not StatementKind.ADMIN:  # First: a name stands behind whatever else closes there.
         yield from names(statement)
+        yield from quoted(statement)
     yield from statement.edits()

@@ -9,7 +9,7 @@ from ...errors import DataError, NotSupportedError
 from ...sql.lexer import Kind
 from ...types import quote_string
 from ..edits import Edit, text_at
-from .operands import arguments, closing
+from ..operands import arguments, closing
 from .patterns import groups_of, part, text_of
 from .statement import Rule, Statement
 

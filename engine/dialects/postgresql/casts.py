@@ -14,7 +14,7 @@ from ...sql.lexer import Lexeme
 from ...types import quote_string
 from ..additions.missing_types import is_cast, operand_start
 from ..edits import Edit, text_at
-from .operands import behind_type, closing, is_column
+from ..operands import behind_type, closing, is_column
 from .patterns import text_of
 from .statement import Statement
 

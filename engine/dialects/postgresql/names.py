@@ -1,4 +1,4 @@
-"""What PostgreSQL calls the columns of a query that nobody has named."""
+"""What PostgreSQL calls the columns of a query that nobody has named, and names that are words to DuckDB."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ...sql.classify import StatementKind
 from ...sql.lexer import Kind, Lexeme
 from ..additions.naming import named, select_items
+from ..additions.words import WORDS, as_name, names_among_words
 from ..edits import Edit, text_at
 from .statement import Statement
 
@@ -32,6 +33,30 @@ def names(statement: Statement) -> Iterator[Edit]:
         end = lexemes[last - 1].end
         is_case = lexemes[first].upper == "CASE" and lexemes[last - 1].upper == "END"
         yield Edit(end, end, f' AS "{"case" if is_case else "?column?"}"', closes=True)
+
+
+def quoted(statement: Statement) -> Iterator[Edit]:
+    """Quotes for a column such as `at`, which tools write without them."""
+    lexemes = statement.lexemes
+    places = [index for index, lexeme in enumerate(lexemes) if index and lexeme.upper in WORDS]
+    starts = {edit.start for edit in names_among_words(lexemes)} if places else set[int]()
+    for index in places:
+        lexeme, before = lexemes[index], lexemes[index - 1].upper or lexemes[index - 1].text
+        begins_query = before in ("(", "AS") and text_at(lexemes, index + 1).upper() == "FROM"
+        is_join = text_at(lexemes, index + 2).upper() == "JOIN" and lexeme.upper == "ASOF"
+        if (lexeme.start in starts and not (begins_query or is_join)) or _is_defined(statement, index):
+            yield Edit(lexeme.start, lexeme.end, as_name(lexeme))
+
+
+def _is_defined(statement: Statement, index: int) -> bool:
+    """Whether a definition of a table has the name of a column at this index."""
+    if statement.kind is StatementKind.ALTER:
+        return statement.lexemes[index - 1].upper in ("COLUMN", "ADD", "ALTER", "RENAME", "EXISTS")
+    if statement.kind is not StatementKind.CREATE_TABLE:
+        return False
+    before = [lexeme.upper or lexeme.text for lexeme in statement.lexemes[:index]]
+    is_listed = before[-1] in ("(", ",") and before.count("(") - before.count(")") == 1
+    return is_listed and "AS" not in before[: before.index("(")]
 
 
 def _outermost(lexemes: list[Lexeme]) -> int | None:

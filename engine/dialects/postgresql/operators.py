@@ -9,7 +9,7 @@ from ...sql.lexer import Kind
 from ..additions.forms import is_in_from
 from ..additions.missing_types import operand_start
 from ..edits import Edit, text_at
-from .operands import behind_type, closing, is_column
+from ..operands import behind_type, closing, is_column
 from .statement import Statement
 
 _ARROWS = frozenset({"->", "->>"})

@@ -12,7 +12,7 @@ from ...errors import DataError, NotSupportedError
 from ...sql.lexer import Kind, Lexeme
 from ...types import quote_string
 from ..edits import Edit, text_at
-from .operands import behind_operand
+from ..operands import behind_operand
 from .statement import Statement
 
 _LIKE = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}

@@ -238,6 +238,10 @@ def _behind_list(reader: Reader, lock: RowLock) -> int:
     return at
 
 
+_WHOLE = frozenset({"INT", "INTEGER", "BIGINT", "SMALLINT", "INT2", "INT4", "INT8"})
+"""Types to which drivers cast a LIMIT."""
+
+
 @dataclass(frozen=True, slots=True)
 class _Limits:
     """LIMIT and OFFSET as `LockingQuery` has them. spans: where they stand in the text."""
@@ -254,10 +258,10 @@ def _limits(reader: Reader, parameters: Parameters, lock: RowLock) -> _Limits:
         at = reader.find(0, word)
         if at is None:
             continue
-        last = at + 1
+        last = at + 3 if reader.symbol(at + 2) == "::" and reader.word(at + 3) in _WHOLE else at + 1
         if last >= reader.end or not _ends_clause(reader, last + 1):
             raise _refused(f"SKIP LOCKED with a {word} that is not a plain number", lock)
-        numbers[word] = _number(reader.lexemes[last], parameters, word, lock)
+        numbers[word] = _number(reader.lexemes[at + 1], parameters, word, lock)
         spans.append((reader.lexemes[at].start, reader.lexemes[last].end))
     dropped = numbers.get("OFFSET", 0)
     wanted = numbers["LIMIT"] + dropped if "LIMIT" in numbers else None

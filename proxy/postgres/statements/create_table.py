@@ -8,21 +8,22 @@ Leaves to others: what the types are (`duckraft.engine.sql.declared_types`), cas
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from duckraft.engine.dialects.additions.tables import table_named
 from duckraft.engine.gateway.composed import Composed, in_statement
 from duckraft.engine.results.result import Result
-from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.declared_types import types_of_postgresql
 from duckraft.engine.sql.lexer import Kind, Lexeme
 from duckraft.engine.sql.names import name_at
 from duckraft.engine.sql.words import Words
-from duckraft.engine.types import Parameters, quote_string
+from duckraft.engine.types import Parameters, quote_identifier, quote_string
 
 from .copying import home_of
-from .numbering import Numbering, identity_at, make_sequence, serial_at
+from .numbering import Numbering, give_sequence, identity_at, make_sequence, serial_at
 from .statement import Statement, refuse_parameters
 
 if TYPE_CHECKING:
@@ -58,22 +59,38 @@ class CreateTable(Statement):
         self._is_there = is_there
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Make the sequences, then the table."""
+        """Make the sequences, then the table, which is given them."""
         refuse_parameters(parameters)
+        numbered = {part: part.numbering for part in self._parts if part.numbering is not None}
+        if self._is_there or not numbered:
+            return self._make({})
+        is_temporary = classify(self._sql).temporary
+        table = ".".join(map(quote_identifier, home_of(self._state, self._name)))
+        with self._state.as_one():
+            sequences: dict[_Part, str] = {}
+            for part, numbering in numbered.items():
+                sequences[part] = make_sequence(
+                    self._state, self._name, part.column, numbering, is_temporary=is_temporary
+                )
+            result = self._make(sequences)
+            self._state.session.catch_up()
+            if table_named(self._state.session.context, self._name) is not None and not is_temporary:
+                for part, sequence in sequences.items():
+                    give_sequence(self._state, sequence, table, numbered[part].identity)
+            return result
+
+    def _make(self, sequences: Mapping[_Part, str]) -> Result:
         pieces: list[tuple[str, int | None]] = []
         position = 0
-        with self._state.undoing() as undo:
-            for part in self._parts:
-                default = ""
-                if part.numbering is not None and not self._is_there:
-                    sequence = make_sequence(self._state, self._name, part.column, part.numbering)
-                    undo.append(f"DROP SEQUENCE {sequence}")
-                    default = f" DEFAULT nextval({quote_string(sequence)})"
-                pieces += [(self._sql[position : part.start], position), (f"{part.type}{default}", None)]
-                position = part.end
-            composed = Composed((*pieces, (self._sql[position:], position)))
-            with in_statement(composed):
-                return self._state.run(composed.sql)
+        for part in self._parts:
+            default = (
+                f" DEFAULT nextval({quote_string(sequences[part])}) NOT NULL" if part in sequences else ""
+            )
+            pieces += [(self._sql[position : part.start], position), (f"{part.type}{default}", None)]
+            position = part.end
+        composed = Composed((*pieces, (self._sql[position:], position)))
+        with in_statement(composed):
+            return self._state.run(composed.sql)
 
 
 def find_create_table(state: ClientState, sql: str) -> Statement | None:

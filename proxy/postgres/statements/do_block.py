@@ -3,18 +3,22 @@
     DO $$ BEGIN CREATE TYPE mood AS ENUM ('ok'); EXCEPTION WHEN duplicate_object THEN null; END $$
     DO $$ BEGIN IF NOT EXISTS (SELECT …) THEN CREATE TYPE mood AS ENUM ('ok'); END IF; END $$
 
-There is no more of PL/pgSQL than this. A definition is committed at once, so an error does not undo what ran before it.
+Promises: an error undoes all that the block has done, also one that it handles; unless it is about roles or
+rights.
+There is no more of PL/pgSQL than this and ELSE: the rest is refused by name, before anything runs.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from duckraft.engine.errors import Error, NotSupportedError
+from duckraft.engine.errors import Error, NotSupportedError, QueryCanceledError
 from duckraft.engine.results.result import Result
-from duckraft.engine.sql.classify import StatementKind
+from duckraft.engine.sql.classify import StatementKind, classify
+from duckraft.engine.sql.reader import Reader
 from duckraft.engine.sql.words import Words
 from duckraft.engine.types import Parameters
 
@@ -24,6 +28,8 @@ if TYPE_CHECKING:
     from ..state import ClientState
 
 _USAGE = "DO $$ BEGIN statement; … [EXCEPTION WHEN condition THEN NULL;] END $$"
+_HINT = "A DO runs statements, with IF … THEN … END IF and EXCEPTION WHEN … THEN. Send others one by one."
+_SAVEPOINT = "duckraft_do"
 _THERE_ALREADY = frozenset({"42710", "42P07", "42701", "42P06", "42723"})
 _CONDITIONS = {
     **dict.fromkeys(
@@ -54,16 +60,23 @@ _OF_PLPGSQL = frozenset(
         "BEGIN",
         "CASE",
         "GET",
+        "ASSERT",
+        "EXIT",
+        "CONTINUE",
+        "OPEN",
+        "COMMIT",
+        "ROLLBACK",
     }
 )
 
 
 @dataclass(frozen=True, slots=True)
 class _Branch:
-    """Steps that are taken if the condition, an expression, holds."""
+    """Steps that are taken if the condition, an expression, holds, and those that are taken otherwise."""
 
     condition: str
     steps: tuple[_Step, ...]
+    otherwise: tuple[_Step, ...]
 
 
 _Step = str | _Branch
@@ -89,15 +102,32 @@ class DoBlock(Statement):
     def run(self, parameters: Parameters = None) -> Result:
         """Take the steps."""
         refuse_parameters(parameters)
+        texts = _texts(self._steps + tuple(step for _, steps in self._handlers for step in steps))
+        # Statements about roles are in no transaction.
+        is_apart = any(classify(text).kind is StatementKind.ACCESS for text in texts)
+        try:
+            with nullcontext() if is_apart else self._state.as_one():
+                self._take_handled()
+        except Error as error:
+            error.position = None  # In the block, not in the client's text.
+            raise
+        return Result((), "DO")
+
+    def _take_handled(self) -> None:
+        has_savepoint = bool(self._handlers) and self._state.in_transaction
+        if has_savepoint:
+            self._state.session.execute(f"SAVEPOINT {_SAVEPOINT}")
         try:
             self._take(self._steps)
         except Error as error:
-            error.position = None  # In the block, not in the client's text.
             handler = next((steps for states, steps in self._handlers if states & {error.sqlstate, ""}), None)
-            if handler is None:
+            if handler is None or isinstance(error, QueryCanceledError):
                 raise
+            if has_savepoint:
+                self._state.session.execute(f"ROLLBACK TO {_SAVEPOINT}")
             self._take(handler)
-        return Result((), "DO")
+        if has_savepoint:
+            self._state.session.execute(f"RELEASE {_SAVEPOINT}")
 
     def _take(self, steps: tuple[_Step, ...]) -> None:
         for step in steps:
@@ -106,6 +136,14 @@ class DoBlock(Statement):
                 (own.run() if isinstance(own, Statement) else self._state.run(step)).close()
             elif self._state.run(f"SELECT ({step.condition}) IS TRUE").fetchall() == [(True,)]:
                 self._take(step.steps)
+            else:
+                self._take(step.otherwise)
+
+
+def _texts(steps: tuple[_Step, ...]) -> Iterator[str]:
+    """The statements that may run."""
+    for step in steps:
+        yield from (step,) if isinstance(step, str) else _texts(step.steps + step.otherwise)
 
 
 def find_do(state: ClientState, sql: str, find: Callable[[ClientState, str], object]) -> Statement:
@@ -134,23 +172,41 @@ def find_do(state: ClientState, sql: str, find: Callable[[ClientState, str], obj
 
 
 def _take_language(words: Words) -> None:
-    if words.take("LANGUAGE"):
-        words.name()
+    if words.take("LANGUAGE") and (language := words.name().lower()) != "plpgsql":
+        raise NotSupportedError(f'DO in the language "{language}" is not supported', hint=_HINT)
 
 
 def _steps(words: Words, body: str) -> Iterator[_Step]:
     """Those that come next, up to what ends them."""
-    while words.next is not None and words.next.upper not in ("EXCEPTION", "END", "WHEN"):
+    while words.next is not None and words.next.upper not in ("EXCEPTION", "END", "WHEN", "ELSE", "ELSIF"):
         if words.take("NULL"):
             words.expect(";")
         elif words.take("IF"):
-            condition = _text_until(words, body, "THEN")
-            yield _Branch(condition, tuple(_steps(words, body)))
+            yield _branch(words, body)
             words.expect("END", "IF", ";")
-        elif words.next.upper in _OF_PLPGSQL:
+        elif words.next.upper in _OF_PLPGSQL or words.next.text == "<<":
             _refuse(words)
         else:
-            yield _text_until(words, body, ";")
+            yield _checked(_text_until(words, body, ";"))
+
+
+def _branch(words: Words, body: str) -> _Branch:
+    """What stands behind an IF or an ELSIF, up to END IF."""
+    condition = _text_until(words, body, "THEN")
+    steps = tuple(_steps(words, body))
+    if words.take("ELSIF"):
+        return _Branch(condition, steps, (_branch(words, body),))
+    return _Branch(condition, steps, tuple(_steps(words, body)) if words.take("ELSE") else ())
+
+
+def _checked(step: str) -> str:
+    """A statement of SQL. Raises NotSupportedError for one that gives a variable a value."""
+    reader = Reader(step)
+    if reader.symbol(1) in (":=", "=", ":"):
+        raise NotSupportedError("an assignment in a DO is not supported", hint=_HINT)
+    if reader.word(0) == "SELECT" and reader.find(0, "INTO") is not None:
+        raise NotSupportedError("SELECT INTO in a DO is not supported", hint=_HINT)
+    return step
 
 
 def _handler(words: Words, body: str) -> tuple[frozenset[str], tuple[_Step, ...]]:
@@ -187,5 +243,4 @@ def _text_until(words: Words, body: str, end: str) -> str:
 def _refuse(words: Words) -> None:
     """Raise NotSupportedError for what comes next."""
     word = "" if words.next is None else words.next.text
-    hint = "A DO runs statements, with IF … THEN … END IF and EXCEPTION WHEN … THEN. Send others one by one."
-    raise NotSupportedError(f"{word} in a DO is not supported", hint=hint)
+    raise NotSupportedError(f"{word.upper()} in a DO is not supported", hint=_HINT)

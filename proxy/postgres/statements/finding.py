@@ -13,17 +13,26 @@ from .copying import CopyIn, CopyOut, find_copy
 from .create_table import find_create_table
 from .cursors import find_close, find_declare, find_fetch
 from .do_block import find_do
+from .dropped_sequence import find_drop_sequence
 from .ending import find_deallocate, find_discard, find_listen
+from .extensions import find_extension
 from .set_config import find_set_config
 from .setting import find_pragma, find_reset, find_set, find_show
 from .signals import find_signal
 from .statement import Statement
 from .temporary_table import find_create_until_commit
+from .unnamed_index import find_unnamed_index
 
 if TYPE_CHECKING:
     from ..state import ClientState
 
 Found = Statement | CopyIn | CopyOut
+
+
+def _find_create(state: ClientState, sql: str) -> Statement | None:
+    finders = (find_create_until_commit, find_create_table, find_unnamed_index, find_extension)
+    return next(filter(None, (finder(state, sql) for finder in finders)), None)
+
 
 _FINDERS: dict[str, Callable[[ClientState, str], Found | None]] = {
     "set": find_set,
@@ -36,7 +45,8 @@ _FINDERS: dict[str, Callable[[ClientState, str], Found | None]] = {
     "fetch": find_fetch,
     "move": find_fetch,
     "close": find_close,
-    "create": lambda state, sql: find_create_until_commit(state, sql) or find_create_table(state, sql),
+    "create": _find_create,
+    "drop": lambda state, sql: find_drop_sequence(state, sql) or find_extension(state, sql),
     "alter": find_alter_table,
     "copy": find_copy,
     "listen": find_listen,

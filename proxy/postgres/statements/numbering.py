@@ -1,17 +1,19 @@
 """Columns that number their rows: SERIAL, and GENERATED … AS IDENTITY with the options of its sequence.
 
-Each draws from a sequence of its own, named as PostgreSQL names it. That is not dropped with the table; the next table
-of this name takes it and begins anew.
-Leaves to others: the default that draws from it (`create_table.py`, `alter_table.py`).
+Each draws from a sequence of its own, named as PostgreSQL names it, which its table owns.
+Leaves to others: the default that draws from it (`create_table.py`, `alter_table.py`), refusing values where it is
+GENERATED ALWAYS (`duckraft.engine.dialects.additions.identities`).
 """
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import count
 from typing import TYPE_CHECKING
 
-from duckraft.engine.errors import Error, ProgrammingError
+from duckraft.engine.catalog.model import Sequence, Table
+from duckraft.engine.dialects.additions.tables import sequence_named, table_named
 from duckraft.engine.sql.lexer import Lexeme, matching_parenthesis
 from duckraft.engine.sql.names import name_at
 from duckraft.engine.types import quote_identifier
@@ -30,9 +32,7 @@ _NUMBERS = {
     "SERIAL8": "BIGINT",
 }
 _IDENTITIES = (["GENERATED", "BY", "DEFAULT", "AS", "IDENTITY"], ["GENERATED", "ALWAYS", "AS", "IDENTITY"])
-_CACHE = re.compile(r"\bcache\s+\d+", re.IGNORECASE)
-_NAMES_MAX = 100
-"""So many names are tried for a sequence, if other tables have those before."""
+_CACHE = re.compile(r"\bcache\s+\d+|\bas\s+(?:smallint|integer|bigint)\b", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +40,7 @@ class Numbering:
     """What says so, from `start` to `end` of the text.
 
     type: what takes its place, for a SERIAL. options: of the sequence. sequence: its name, if the text gives it one.
+    identity: `ALWAYS` or `BY DEFAULT`; empty for a SERIAL.
     """
 
     start: int
@@ -47,6 +48,7 @@ class Numbering:
     type: str = ""
     options: str = ""
     sequence: tuple[str, ...] = ()
+    identity: str = ""
 
 
 def serial_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
@@ -60,7 +62,7 @@ def identity_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
     for identity in _IDENTITIES:
         behind = index + len(identity)
         if [one.upper for one in lexemes[index:behind]] == identity:
-            return _identity(lexemes, index, behind)
+            return replace(_identity(lexemes, index, behind), identity=" ".join(identity[1:-2]))
     return None
 
 
@@ -79,20 +81,43 @@ def _identity(lexemes: list[Lexeme], start: int, behind: int) -> Numbering:
     return Numbering(lexemes[start].start, lexemes[closing].end, "", options, sequence)
 
 
-def make_sequence(state: ClientState, table: tuple[str, ...], column: str, numbering: Numbering) -> str:
+def make_sequence(
+    state: ClientState,
+    table: tuple[str, ...],
+    column: str,
+    numbering: Numbering,
+    *,
+    is_temporary: bool = False,
+) -> str:
     """Make the sequence of a column; its name as it is written in SQL. Raises errors.Error."""
-    if numbering.sequence:
-        name = ".".join(map(quote_identifier, numbering.sequence))
-        state.run(f"CREATE OR REPLACE SEQUENCE {name} {numbering.options}")
-        return name
     *schema, last = home_of(state, table)
-    for number in range(_NAMES_MAX):
-        name = ".".join(map(quote_identifier, (*schema, f"{last}_{column}_seq{number or ''}")))
-        try:
-            state.run(f"CREATE OR REPLACE SEQUENCE {name} {numbering.options}")
-        except Error as error:
-            if error.sqlstate == "2BP01":
-                continue  # Another table draws from it.
-            raise
+    context = state.session.context
+    if is_temporary:  # No table owns it: the next one of this name takes it.
+        name = quote_identifier(f"{last}_{column}_seq")
+        state.run(f"CREATE OR REPLACE TEMP SEQUENCE {name} {numbering.options}")
         return name
-    raise ProgrammingError(f'there are too many sequences for "{column}"', sqlstate="42P07")
+    state.session.catch_up()
+    names = ((*schema, f"{last}_{column}_seq{number or ''}") for number in count())
+    free = (
+        one for one in names if sequence_named(context, one) is None and table_named(context, one) is None
+    )
+    name = ".".join(map(quote_identifier, home_of(state, numbering.sequence or next(free))))
+    state.run(f"CREATE SEQUENCE {name} {numbering.options}")
+    return name
+
+
+def give_sequence(state: ClientState, sequence: str, table: str, identity: str) -> None:
+    """Have a table own a sequence; both as they are written in SQL. identity: as in `Numbering`."""
+    state.run(f"ALTER SEQUENCE {sequence} OWNED BY {table}{identity and ' GENERATED '}{identity}")
+
+
+def drop_sequence(state: ClientState, sequence: Sequence) -> None:
+    """Drop one from which no column draws any more, whoever owns it. Raises errors.Error."""
+    if sequence.owner is not None:
+        state.run(f"ALTER SEQUENCE {name_of(sequence)} OWNED BY NONE")
+    state.run(f"DROP SEQUENCE {name_of(sequence)}")
+
+
+def name_of(known: Sequence | Table) -> str:
+    """As it is written in SQL."""
+    return f"{quote_identifier(known.schema)}.{quote_identifier(known.name)}"

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import struct
 
+import pytest
+
 from duckraft.engine.dialects.additions import translated
 from duckraft.proxy.postgres import messages as m
 from tests.proxy.postgres.messaging import Client
@@ -26,3 +28,10 @@ def test_results_tell_where_their_columns_come_from(client: Client) -> None:
     with client.database.session() as session:
         text = translated(session.context, "SELECT oid FROM pg_class WHERE relname = 't'")
         assert told == {struct.pack("!IH", session.execute(text).fetchall()[0][0], 2)}
+
+
+@pytest.mark.parametrize(("sql", "rows"), [("SELECT", 1), ("SELECT\nFROM t", 3), ("SELECT WHERE false", 0)])
+def test_rows_may_have_no_columns(client: Client, sql: str, rows: int) -> None:
+    client.backend.handle(m.Query(sql))
+    assert client.row_description() == b"\0\0"
+    assert client.say(m.Query(sql)) == f"T {'D() ' * rows}C(SELECT {rows}) ZI"

@@ -75,7 +75,7 @@ def test_the_places_of_parameters_tell_their_types(photos: Asking) -> None:
 
 def test_a_question_mark_that_is_an_operator_is_a_mistake_of_the_statement(photos: Asking) -> None:
     with pytest.raises(ProgrammingError) as caught:
-        photos("""SELECT '{"a": 1}'::jsonb ? 'a', raw || '{a}' FROM photos""")
+        photos("""SELECT '{"a": 1}' ? 'a', raw || '{a}' FROM photos""")
     assert caught.value.sqlstate == "42601"
 
 

@@ -43,3 +43,13 @@ def test_a_word_is_a_name(ask: Asking, sql: str, row: tuple[object, ...] | None)
 def test_duckdbs_own_forms_are_left_alone(ask: Asking, sql: str) -> None:
     assert not list(names_among_words(significant(sql)))
     assert ask(sql)
+
+
+def test_in_postgresqls_dialect_columns_may_have_such_names(ask: Asking) -> None:
+    run = ask.session.execute
+    run("SET dialect = 'postgresql'")
+    run("CREATE TEMP TABLE events (at TIMESTAMP, show INTEGER)")
+    run("ALTER TABLE events ADD COLUMN lambda INTEGER")
+    run("INSERT INTO events (at, show, lambda) VALUES (now() AT TIME ZONE 'UTC', 1, 2)")
+    assert run("SELECT show, lambda FROM events WHERE at IS NOT NULL ORDER BY at").fetchall() == [(1, 2)]
+    assert run("SELECT count(*) FROM (DESCRIBE FROM events)").fetchall() == [(3,)]

@@ -153,7 +153,6 @@ def test_a_snapshot_that_does_not_show_what_was_prepared_cannot_change_it(
     ("sqlstate", "statements"),
     [
         ("42710", ["UPDATE t SET v = 1 WHERE id = 1"]),
-        ("0A000", ["TRUNCATE u RESTART IDENTITY"]),
         ("23503", ["INSERT INTO child VALUES (1, 7)"]),
     ],
 )
@@ -161,8 +160,6 @@ def test_what_cannot_be_prepared_is_rolled_back(
     session: Session, other: Session, sqlstate: str, statements: list[str]
 ) -> None:
     for sql in (
-        "CREATE SEQUENCE numbers",
-        "CREATE TABLE u (id BIGINT DEFAULT nextval('numbers')) REFERENCE",
         "CREATE TABLE parent (id BIGINT PRIMARY KEY) REFERENCE",
         "CREATE TABLE child (id BIGINT, p BIGINT REFERENCES parent (id) DEFERRABLE INITIALLY DEFERRED) REFERENCE",
     ):

@@ -79,13 +79,14 @@ def test_what_cannot_be_leaves_the_sequence_as_it_was(
     session.execute("ALTER SEQUENCE IF EXISTS nosuch RESTART")
 
 
-def test_truncate_restarts_identities_when_it_is_committed(session: Session) -> None:
+def test_truncate_restarts_identities_with_its_transaction(session: Session) -> None:
     session.execute("CREATE SEQUENCE s START 5")
     session.execute("CREATE TABLE t (id INT DEFAULT nextval('s') PRIMARY KEY, v INT) REFERENCE")
     session.execute("CREATE TABLE u (v INT) REFERENCE")
     session.execute("INSERT INTO t (v) VALUES (1), (2)")
     session.execute("BEGIN")
     session.execute("TRUNCATE t, u RESTART IDENTITY")
+    assert rows(session, "INSERT INTO t (v) VALUES (3) RETURNING id") == [(5,)]
     session.execute("ROLLBACK")
     session.execute("INSERT INTO t (v) VALUES (3)")
     assert rows(session, "SELECT max(id) FROM t") == [(7,)]

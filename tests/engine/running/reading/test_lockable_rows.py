@@ -69,6 +69,7 @@ def test_without_an_exact_key_all_rows_of_the_shards_are_locked(database: Databa
     ("limits", "parameters", "wanted", "dropped"),
     [
         ("LIMIT 3", None, 3, 0),
+        ("LIMIT 3::int OFFSET ?::BIGINT", [2], 5, 2),
         ("LIMIT 3 OFFSET 2", None, 5, 2),
         ("OFFSET 2 LIMIT $n", {"n": 4}, 6, 2),
         ("LIMIT ? OFFSET ?", [1, 2], 3, 2),

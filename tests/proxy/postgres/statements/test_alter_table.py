@@ -48,14 +48,16 @@ def test_several_actions_are_made_one_after_the_other(client: Client) -> None:
     assert client.rows("SELECT id, d, e = 1 FROM a") == [(1, None, True)]
 
 
-def test_an_action_that_fails_takes_new_columns_with_it(client: Client) -> None:
+def test_if_one_action_fails_none_is_made(client: Client) -> None:
     client.run("CREATE TABLE a (id INTEGER PRIMARY KEY, b INTEGER)")
     sql = "ALTER TABLE a ADD COLUMN c SERIAL, ADD COLUMN d JSONB, ADD COLUMN e NOSUCHTYPE"
     assert client.error(sql).position == sql.index("NOSUCHTYPE") + 1
     assert client.rows("SELECT column_name FROM duckdb_columns() WHERE table_name = 'a'") == [("id",), ("b",)]
     assert client.value("SELECT count(*) FROM duckdb_sequences()") == 0
-    error = client.error("ALTER TABLE a DROP COLUMN b, ADD COLUMN c NOSUCHTYPE")
-    assert error.detail == "1 of the actions before it were made, and stay."
+    client.run("INSERT INTO a VALUES (1, 7)")
+    assert client.error("ALTER TABLE a DROP COLUMN b, ADD COLUMN c NOSUCHTYPE").detail is None
+    assert client.rows("SELECT id, b FROM a") == [(1, 7)]
+    assert not client.state.in_transaction
 
 
 @pytest.mark.parametrize(
@@ -73,7 +75,7 @@ def test_rows_that_are_there_are_numbered(client: Client, column: str, first: se
     client.run(f"ALTER TABLE a ADD COLUMN {column}")
     assert {number for (number,) in client.rows("SELECT n FROM a")} == first
     assert client.rows("INSERT INTO a (id) VALUES (4) RETURNING n") == [(then,)]
-    assert client.error("INSERT INTO a VALUES (5, NULL)").sqlstate == "23502"
+    assert client.error("INSERT INTO a OVERRIDING SYSTEM VALUE VALUES (5, NULL)").sqlstate == "23502"
     client.run("ALTER TABLE a ADD COLUMN IF NOT EXISTS n SERIAL")
     assert client.value("SELECT count(*) FROM duckdb_sequences()") == 1
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.database import Database
+
 from .client import Client
 
 
@@ -20,7 +22,7 @@ def test_rows_are_numbered(client: Client, columns: str) -> None:
     assert client.tag(f"CREATE TABLE ducks ({columns})") == "CREATE TABLE"
     assert client.rows("INSERT INTO ducks (name) VALUES ('Ada') RETURNING id") == [(1,)]
     assert client.rows("INSERT INTO ducks (name) VALUES ('Bo') RETURNING id") == [(2,)]
-    client.run("INSERT INTO ducks VALUES (7, 'Cy')")
+    client.run("INSERT INTO ducks OVERRIDING SYSTEM VALUE VALUES (7, 'Cy')")
     assert client.rows("SELECT id, name FROM ducks ORDER BY id") == [(1, "Ada"), (2, "Bo"), (7, "Cy")]
 
 
@@ -47,7 +49,22 @@ def test_each_table_has_numbers_of_its_own(client: Client) -> None:
     client.run("DROP TABLE a")
     client.run("CREATE TABLE a (id SERIAL PRIMARY KEY)")
     assert client.rows("INSERT INTO a DEFAULT VALUES RETURNING id") == [(1,)]
-    assert client.value("SELECT count(*) FROM duckdb_sequences()") == 2
+    assert client.value("SELECT count(*) FROM duckdb_sequences()") == 1
+
+
+def test_a_sequence_that_others_draw_from_is_neither_taken_nor_dropped(client: Client) -> None:
+    client.run("CREATE SEQUENCE a_id_seq START 50")
+    client.run("CREATE TABLE a (id SERIAL)")
+    client.run("CREATE TABLE b (id INTEGER DEFAULT nextval('a_id_seq1'))")
+    client.run("DROP TABLE a")
+    assert client.rows("INSERT INTO b DEFAULT VALUES RETURNING id") == [(1,)]
+    assert client.value("SELECT nextval('a_id_seq')") == 50
+
+
+def test_a_temporary_table_leaves_no_sequence(client: Client, database: Database) -> None:
+    client.run("CREATE TEMP TABLE a (id SERIAL)")
+    assert client.rows("INSERT INTO a DEFAULT VALUES RETURNING id") == [(1,)]
+    assert database.catalog.sequences == ()
 
 
 def test_the_schema_may_be_called_public(client: Client) -> None:

@@ -30,6 +30,21 @@ def test_statements_that_only_postgresql_has_run_in_it(client: Client) -> None:
     assert client.rows("SELECT id, b FROM a") == [(1, "1")]
 
 
+def test_an_error_undoes_what_the_block_has_done(client: Client) -> None:
+    steps = (
+        "CREATE TABLE a (id INT); IF false THEN NULL; ELSIF 1 = 2 THEN NULL; ELSE DROP TABLE none; END IF;"
+    )
+    assert client.error(f"DO $$ BEGIN {steps} END $$").sqlstate == "42P01"
+    client.run("BEGIN")
+    client.run(f"DO $$ BEGIN {steps} EXCEPTION WHEN undefined_table THEN CREATE TABLE b (id INT); END $$")
+    client.run("COMMIT")
+    assert client.rows("SELECT table_name FROM duckdb_tables()") == [("b",)]
+
+
+def test_another_language_is_refused_by_its_name(client: Client) -> None:
+    assert '"plperl"' in client.error("DO LANGUAGE plperl $$ BEGIN NULL; END $$").message
+
+
 def test_other_errors_are_told(client: Client) -> None:
     client.run(_TYPE)
     sql = f"DO $$ BEGIN {_TYPE}; EXCEPTION WHEN undefined_table THEN NULL; END $$"
@@ -41,6 +56,8 @@ def test_other_errors_are_told(client: Client) -> None:
     [
         ("DECLARE n int; BEGIN END", "0A000"),
         ("BEGIN RAISE NOTICE 'x'; END", "0A000"),
+        ("BEGIN n := 1; END", "0A000"),
+        ("BEGIN SELECT 1 INTO n; END", "0A000"),
         ("BEGIN SELECT 1", "42601"),
         ("BEGIN SELECT 1; EXCEPTION WHEN nosuch THEN NULL; END", "42601"),
     ],

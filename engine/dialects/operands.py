@@ -5,8 +5,8 @@ Leaves to others: what stands before an operator (`additions/missing_types.py`),
 
 from __future__ import annotations
 
-from ...sql.lexer import Kind, Lexeme
-from ..edits import text_at
+from ..sql.lexer import Kind, Lexeme
+from .edits import text_at
 
 _SIGNS = frozenset({"+", "-", "~", "@"})
 _COMPARISONS = frozenset({"=", "<>", "!=", "<", ">", "<=", ">="})

@@ -1,0 +1,68 @@
+"""Which columns number their rows: those whose default is the next value of a sequence, and nothing more."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence as Several
+from dataclasses import replace
+
+from ..catalog.model import Catalog, Sequence, Table
+from ..shards.definitions import defaults_and_generated
+from ..shards.elsewhere import empty_table
+from ..shards.names import shard_table
+from ..sql.names import folded
+from ..sql.sequences import at_gateway, sequence_names
+from .gateway import Gateway
+
+_DRAWS = re.compile(r"nextval\('(?:[^']|'')*'\)")
+_REMEMBERED_TABLES = 4096
+
+
+class _Drawn:
+    """The names of the sequences of each table's columns, for as long as the table is the same. Safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._known: dict[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]] = {}
+
+    def of(self, table: Table) -> dict[str, tuple[str, ...]]:
+        known = self._known.get(table.key)
+        if known is None or known[0] is not table:
+            if len(self._known) >= _REMEMBERED_TABLES:
+                self._known.clear()
+            known = self._known[table.key] = (table, self._read(table))
+        return known[1]
+
+    def _read(self, table: Table) -> dict[str, tuple[str, ...]]:
+        defined = empty_table(table) if table.key in self._gateway.catalog.grouped else shard_table(table, 0)
+        with self._gateway.asking(about_rows=False) as connection:
+            defaults, _ = defaults_and_generated(connection, defined)
+        texts = {folded(column): at_gateway(default or "") for column, default in defaults.items()}
+        return {
+            column: name
+            for column, text in texts.items()
+            if _DRAWS.fullmatch(text)
+            for name in sequence_names(text)
+        }
+
+
+def column_sequences(gateway: Gateway, table: Table) -> dict[str, Sequence]:
+    """The sequence of each such column of a table, by its folded name. Raises errors.Error."""
+    names = gateway.shared(_Drawn).of(table)
+    found = {
+        column: gateway.catalog.sequence(*gateway.schema_and_name(name)) for column, name in names.items()
+    }
+    return {column: sequence for column, sequence in found.items() if sequence is not None}
+
+
+def sparing_shared(gateway: Gateway, catalog: Catalog, dropped: Several[Table]) -> Catalog:
+    """The catalog in which tables that are about to go own no sequence from which another one draws."""
+    keys = {table.key for table in dropped}
+    if not any(sequence.owner in keys for sequence in catalog.sequences):
+        return catalog
+    staying = (table for table in catalog.listed_tables() if table.key not in keys)
+    drawn = {sequence.key for table in staying for sequence in column_sequences(gateway, table).values()}
+    for sequence in catalog.sequences:
+        if sequence.owner in keys and sequence.key in drawn:
+            catalog = catalog.with_sequence(replace(sequence, owner=None, identity=""))
+    return catalog

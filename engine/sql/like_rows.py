@@ -1,0 +1,43 @@
+"""Lists of VALUES whose rows are alike: what the first row asks of its parameters, the others ask of theirs."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from .lexer import Kind, Lexeme
+from .reader import Reader
+
+
+def with_unlike_rows(sql: str) -> tuple[str, dict[int, int]]:
+    """A text with `$1`, `$2`, … without the rows that are like the first of their list.
+
+    And for each parameter of those, the number of the one that stands in its place in the first.
+    """
+    reader = Reader(sql)
+    pieces: list[str] = []
+    like: dict[int, int] = {}
+    position = 0
+    for index in range(reader.end):
+        rows = _rows(reader, index + 1) if reader.word(index) == "VALUES" else []
+        if not rows or rows[0][0].start < position:
+            continue
+        for before, row in pairwise(rows):
+            if list(map(_shape, row)) == list(map(_shape, rows[0])) and before[-1].end >= position:
+                pieces.append(sql[position : before[-1].end])
+                position = row[-1].end
+                pairs = (pair for pair in zip(row, rows[0], strict=True) if pair[0].kind is Kind.PARAMETER)
+                like |= {int(one.text[1:]): int(first.text[1:]) for one, first in pairs}
+    return "".join(pieces) + sql[position:], like
+
+
+def _rows(reader: Reader, opening: int) -> list[list[Lexeme]]:
+    """The lexemes of each row of the list that begins at this index."""
+    rows: list[list[Lexeme]] = []
+    while reader.symbol(opening) == "(" and (closing := reader.closing(opening)) is not None:
+        rows.append(reader.lexemes[opening : closing + 1])
+        opening = closing + 2 if reader.symbol(closing + 1) == "," else reader.end
+    return rows
+
+
+def _shape(lexeme: Lexeme) -> str:
+    return lexeme.kind.name if lexeme.kind in (Kind.PARAMETER, Kind.NUMBER) else lexeme.text
