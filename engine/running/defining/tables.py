@@ -21,6 +21,7 @@ from ...catalog.definition import Shape, placements_for
 from ...catalog.model import Catalog, GroupedTable, Table, TableState
 from ...catalog.model import Sequence as SequenceOfCatalog
 from ...errors import Error, ProgrammingError
+from ...gateway.column_sequences import sparing_shared
 from ...gateway.composed import numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -176,7 +177,8 @@ def drop_tables(
     """
     check_is_not_parent(gateway, tables, cascade=cascade)
     before = gateway.catalog.version
-    catalog, owned = without_tables(gateway.catalog if catalog is None else catalog, tables)
+    catalog = sparing_shared(gateway, gateway.catalog if catalog is None else catalog, tables)
+    catalog, owned = without_tables(catalog, tables)
     gateway.catalogs.publish(catalog)
     for sequence in owned:
         gateway.sequences.hide(sequence)
