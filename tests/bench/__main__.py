@@ -32,6 +32,7 @@ from . import (
     spread,
     start,
     stream,
+    tools,
     wide,
     wire,
     write,
@@ -422,6 +423,15 @@ def larger_command(
 ) -> None:
     """Keep a table that no node has room for."""
     context.exit(0 if larger.run(megabytes, disk, count, of, replicas) else 1)
+
+
+@main.command("tools")
+@click.argument("names", nargs=-1, type=click.Choice(list(tools.TOOLS)))
+@_shards
+@click.option("--runs", default=3, show_default=True, type=click.IntRange(min=1), help="Runs of each side.")
+def tools_command(names: tuple[str, ...], shards: int, runs: int) -> None:
+    """Django, SQLAlchemy, Alembic, dbt and pandas, beside PostgreSQL."""
+    tools.run(names or list(tools.TOOLS), shards, runs)
 
 
 @main.command("reshard")
