@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Warned(Statement):
-    """A statement that does nothing but warn."""
+    """A statement that does nothing but tell the client something."""
 
     def __init__(self, state: ClientState, tag: str, warning: Notice) -> None:
         self._state = state
@@ -28,6 +28,7 @@ class Warned(Statement):
     def run(self, parameters: Parameters = None) -> Result:
         """Leave the warning."""
         refuse_parameters(parameters)
+        self._state.check_usable()
         self._state.tell(self._warning)
         return Result((), self._tag)
 
