@@ -82,8 +82,10 @@ def _versions(tables: Iterable[Table]) -> Iterable[tuple[tuple[str, str], int]]:
 
 
 def _schemas(catalog: Catalog) -> set[str]:
-    named = {definition.name.lower() for definition in catalog.definitions if definition.kind == "SCHEMA"}
-    return named | {table.schema.lower() for table in catalog.ready_tables()} | {"main"}
+    """Their names, each spelt as when it was made."""
+    named = {definition.name for definition in catalog.definitions if definition.kind == "SCHEMA"} | {"main"}
+    folded = {name.lower() for name in named}
+    return named | {table.schema.lower() for table in catalog.ready_tables()} - folded
 
 
 def make_schemas(gateway: Gateway, catalog: Catalog) -> None:

@@ -9,14 +9,17 @@ Leaves to others: making and undoing these definitions (`defining/transactional/
 
 from __future__ import annotations
 
+import re
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Set
 from contextlib import contextmanager, suppress
+from itertools import product
 
 from ..catalog.model import Catalog
-from ..catalog.uncommitted import closed_names, locked_names
+from ..catalog.uncommitted import Key, closed_names, locked_names
 from ..errors import Error, LockTimeoutError, OperationalError, ProgrammingError, SerializationError
-from ..gateway.connections.reach import sayer
+from ..gateway.connections.reach import reached, sayer
+from ..gateway.home import HOME
 from ..gateway.mentions import Mention, mentions
 from ..results.result import Result
 from ..sql.classify import StatementKind
@@ -35,12 +38,11 @@ _READ_NOTHING = frozenset(
         *(StatementKind.ADMIN, StatementKind.ACCESS, StatementKind.FILES),
     }
 )
-_READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
+_READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})
 _CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
-_TAKE_NAMES = frozenset(
-    {"nextval", "currval", "setval", "query", "query_table", "json_execute_serialized_sql"}
-)
-"""Functions that are told in a string what they use."""
+_IS_FOREIGN = f"NOT internal AND database_name NOT IN ('{HOME}', 'system')"
+_TAKES_NAMES = re.compile(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*serialize", re.IGNORECASE)
+"""How the names of the functions begin that are told by an argument what they use."""
 
 
 def run_committed(
@@ -60,12 +62,12 @@ def run_committed(
     try:
         result = run(context, statement, parameters)
     except ProgrammingError:  # It may have missed what was being undone.
-        if statement.kind in _READS and _was_overtaken(context, statement, catalog):
+        if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
             raise MovedError from None
         raise
     if catalogs.uncommitted_version >= catalog.version and _was_overtaken(context, statement, catalog):
         result.close()
-        if statement.kind in _READS:
+        if statement.kind is StatementKind.QUERY:
             raise MovedError
         raise SerializationError(
             "a transaction has changed the definition of a table while the statement read it",
@@ -91,11 +93,33 @@ def check_seen(context: Context, transaction: Transaction, statement: Statement)
     """Raise SerializationError if a statement uses a table that its transaction cannot see as of its snapshot."""
     if statement.kind in _READ_NOTHING:
         return
-    if names := _used(context, statement, (name for _, name in transaction.unseen)):
+    unseen = (
+        transaction.unseen
+        if _only_reads(statement)
+        else _with_causes(context.gateway.catalog, transaction.unseen)
+    )
+    if names := _used(context, statement, (name for _, name in unseen)):
         raise SerializationError(
-            f'"{names[0]}" was changed by a transaction that this one does not see',
+            f'a transaction that this one does not see has changed "{names[0]}", or what a change of that reaches',
             hint="Run the transaction again from its beginning.",
         )
+
+
+def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
+    """Tables, and those whose changes may reach them: by what a foreign key does, or by a trigger."""
+    reaching = [
+        (key.parent_key, table.key)
+        for table in catalog.ready_tables()
+        for key in table.foreign_keys
+        if {key.on_delete, key.on_update} - {"NO ACTION", "RESTRICT"}
+    ]
+    for trigger in (one for one in catalog.definitions if one.kind == "TRIGGER"):
+        named = [table.key for table in reached(trigger.sql, catalog, catalog.ready_tables())]
+        reaching += product(named, named)
+    found = set(tables)
+    while more := {cause for cause, effect in reaching if effect in found} - found:
+        found |= more
+    return found
 
 
 def _wait(context: Context, statement: Statement) -> Catalog:
@@ -148,8 +172,8 @@ def _is_exposed(context: Context, statement: Statement, catalog: Catalog) -> boo
 
 
 def _only_reads(statement: Statement) -> bool:
-    """Whether it changes no table of the database; EXPLAIN ANALYZE of a change runs that as a statement of its own."""
-    return statement.kind in (*_READS, StatementKind.COPY_TO, StatementKind.SETTING) or statement.is_temporary
+    """Whether it is certain to change no table of the database."""
+    return statement.kind in _READS or statement.is_temporary
 
 
 def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bool:
@@ -169,10 +193,12 @@ def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bo
 def _used(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
     """Those of the names that a statement may use. Of a query, columns and strings do not count."""
     text, found = statement.text, _mentioned(context, statement)
-    if found and not any(one.name[-1].lower() in _TAKE_NAMES for one in found):
+    if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
         text = " ".join(part for one in found for part in one.name)
-    if context.has_own_macros or context.temporaries:
-        text = _with_temporary(context, text)
+    if context.has_own_macros or context.temporaries or context.gateway.has_foreign_functions:
+        text = _with_foreign(context, text)
+    if "histogram" in text.lower() and "getvariable" in text.lower():
+        return sorted(names)
     says = sayer(text, context.gateway.catalog)
     return sorted(filter(says, names))
 
@@ -185,12 +211,12 @@ def _mentioned(context: Context, statement: Statement) -> list[Mention]:
     return []
 
 
-def _with_temporary(context: Context, text: str) -> str:
-    """A text, followed by those of the session's own views and macros that it may use."""
+def _with_foreign(context: Context, text: str) -> str:
+    """A text, followed by those of the temporary and attached views and macros that it may use."""
     waiting = duck.rows(
         context.connections.gateway,
-        "SELECT view_name, sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal UNION ALL"
-        " SELECT function_name, macro_definition FROM system.main.duckdb_functions() WHERE database_name = 'temp'",
+        f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL"
+        f" SELECT function_name, macro_definition FROM system.main.duckdb_functions() WHERE {_IS_FOREIGN}",
     )
     while used := [one for one in waiting if sayer(text, context.gateway.catalog)(one[0])]:
         text = "\n".join([text, *(sql for _, sql in used)])

@@ -45,6 +45,7 @@ def test_what_is_new_is_not_there_for_others(session: Session, other: Session) -
 def test_only_readers_of_what_has_changed_wait(session: Session, other: Session) -> None:
     point = "SELECT v FROM t WHERE id = 1"
     run(other, point, point, "CREATE TEMP VIEW mine AS FROM t", "PREPARE p AS FROM t")
+    run(other, "ATTACH ':memory:' AS side", "CREATE VIEW side.v AS FROM memory.t", "SET VARIABLE n = 't'")
     run(session, "BEGIN", "CREATE INDEX i ON t (v)")
     assert rows(other, TOTAL) == [(6,)]
     run(session, "UPDATE t SET v = 0", "CREATE OR REPLACE MACRO m() AS 2")
@@ -101,10 +102,20 @@ def test_a_definition_waits_for_who_has_written(database: Database, session: Ses
 def test_repeatable_read_never_sees_what_others_have_committed_since(
     session: Session, other: Session
 ) -> None:
-    for last in (TOTAL, "CREATE TABLE c AS FROM t"):
+    run(session, "CREATE TABLE firing (a INTEGER)", "CREATE TABLE noted (v INTEGER)")
+    run(
+        session,
+        "CREATE TRIGGER g AFTER INSERT ON firing FOR EACH STATEMENT INSERT INTO noted SELECT v FROM t",
+    )
+    for before, last in (
+        (["CREATE TABLE fresh AS FROM u", "INSERT INTO u VALUES (1)"], TOTAL),
+        (["CREATE TABLE fresh (a INTEGER)"], "INSERT INTO firing VALUES (1)"),
+        ([], "CREATE TABLE c AS FROM t"),
+        ([], "ALTER TABLE t RENAME TO c"),
+    ):
         run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", TOTAL)
         run(other, "UPDATE t SET v = v + 1")
-        run(session, "CREATE TABLE fresh AS FROM u", "INSERT INTO u VALUES (1)")
+        run(session, *before)
         assert error_of(session, last).sqlstate == "40001"
         run(session, "ROLLBACK")
 
@@ -123,7 +134,12 @@ def test_others_change_what_it_has_left_alone(database: Database, session: Sessi
     run(session, "CREATE TABLE child (t INTEGER REFERENCES t)", "CREATE TABLE grand (id INTEGER PRIMARY KEY)")
     run(session, "BEGIN", "ALTER TABLE child DROP CONSTRAINT child_t_fkey", "CREATE TABLE fresh AS FROM u")
     run(other, "INSERT INTO u VALUES (1)", "BEGIN", "INSERT INTO u VALUES (2)", "COMMIT")
-    for sql in ("INSERT INTO child VALUES (9)", "DELETE FROM t", "DROP TABLE grand"):
+    for sql in (
+        "INSERT INTO child VALUES (9)",
+        "DELETE FROM t",
+        "DROP TABLE grand",
+        "EXPLAIN ANALYZE DELETE FROM child",
+    ):
         assert error_of(other, sql).sqlstate == "55P03", sql
     assert error_of(other, "INSERT INTO fresh VALUES (1)").sqlstate == "42P01"
     run(session, "SAVEPOINT s", "DELETE FROM u", "DROP TABLE fresh")

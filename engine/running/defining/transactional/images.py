@@ -9,8 +9,10 @@ Leaves to others: which tables a statement changes (`reach.py`), when they are r
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
+from functools import partial
 from graphlib import TopologicalSorter
 
 from ....catalog.model import Table
@@ -24,6 +26,9 @@ from ....sql.sequences import on_shards
 from ....storage import duck
 from ....types import quote_identifier
 from ..blueprints import Blueprint, blueprint_of
+from .checks import failing_checks, failing_columns
+
+log = logging.getLogger("duckraft.recovery")
 
 _SCHEMA, _COPY = "duckraft", "before_"
 _TRIAL = "duckraft_trial"
@@ -58,13 +63,15 @@ def with_images(
 def with_copy(gateway: Gateway, uncommitted: Uncommitted, table: Table) -> Uncommitted:
     """The same, with the rows of a table copied if an image still relies on the table for them."""
     images = list(uncommitted.all_images())
-    if all(image.copy or image.key != table.key for image in images):
+    relying = [image for image in images if image.key == table.key and not image.copy]
+    if not relying:
         return uncommitted
+    names = ", ".join(quote_identifier(column.name) for column in _blueprint(relying[-1]).table.columns)
     copy = 1 + max(image.copy for image in images)
     with gateway.writing() as transactions, transactions.atomic(table.homes) as writers:
         for home, writer in writers.items():
             rows = table_on(home, table.schema, table.name)
-            writer.execute(f"CREATE OR REPLACE TABLE {_copy_on(home, copy)} AS FROM {rows}")
+            writer.execute(f"CREATE OR REPLACE TABLE {_copy_on(home, copy)} AS SELECT {names} FROM {rows}")
     return uncommitted.with_copy(table.key, copy)
 
 
@@ -85,6 +92,7 @@ def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int
     }
     for key in TopologicalSorter(parents).static_order():
         blueprint, copy = blueprints[key]
+        blueprint = _passed_by_copy(gateway, blueprint, copy)
         table, generated = blueprint.table, {name.lower() for name in blueprint.generated}
         names = ", ".join(
             quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
@@ -94,6 +102,16 @@ def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int
             target = table_on(home, table.schema, table.name)
             fill = f"INSERT INTO {target} ({names}) SELECT {names} FROM {_copy_on(home, copy)}"
             yield from ((home, sql) for sql in (schema, create, fill, *rest))
+
+
+def _passed_by_copy(gateway: Gateway, blueprint: Blueprint, copy: int) -> Blueprint:
+    """The rows count for more than a CHECK that they fail by now, as they may if the server has another time zone."""
+    for check in failing_checks(gateway, blueprint, lambda home: _copy_on(home, copy)):
+        log.warning(
+            'table "%s" is restored without %s, which some of its rows fail', blueprint.table.name, check
+        )
+        blueprint = replace(blueprint, columns_sql=blueprint.columns_sql.replace(check, "CHECK(true)"))
+    return blueprint
 
 
 def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[int, str]]:
@@ -116,6 +134,12 @@ def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
             raise _no_way_back(table, "It refers to itself by a foreign key that DuckDB keeps.")
         if not blueprint.parents:
             _try(gateway, connection, blueprint)
+        rows_on = partial(table_on, schema=table.schema, name=table.name)
+        for what in (
+            *failing_checks(gateway, blueprint, rows_on),
+            *failing_columns(gateway, blueprint, rows_on),
+        ):
+            raise _no_way_back(table, f"Some of its rows would not be taken again, because of {what}.")
         names = [*blueprint.parents, *children_of(connection, table)]
     return blueprint, [one for name in names if (one := gateway.catalog.table(table.schema, name))]
 

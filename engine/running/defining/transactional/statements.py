@@ -34,7 +34,7 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
     gateway, defining = context.gateway, context.connections.transactions.definitions
     gateway.transactions.definitions = undo = gateway.shared(CatalogUndo)
     defining.lock(transaction)
-    if statement.kind is StatementKind.CREATE_TABLE:
+    if transaction.unseen:
         check_seen(context, transaction, statement)
     with gateway.write_lock:
         gateway.shard_files.ensure([])  # The reference shard will tell whether it has committed.
@@ -85,7 +85,16 @@ def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Cat
     gone = [table for table in before.ready_tables() if after.table(*table.key) is None]
     uncommitted = with_images(gateway, before.uncommitted, gone, with_rows=True)
     level, now = uncommitted.levels[-1], {one.key: one for one in after.sequences}
-    changed = {one.key for one in before.sequences if now.get(one.key) != one}
+    changed = {one.key for one in before.sequences if not _counts_on(one, now.get(one.key))}
     changed -= {one.key for one in level.sequences}
     kept = (*level.sequences, *(one for one in sequences if one.key in changed))
     return replace(after, uncommitted=uncommitted.with_last(replace(level, sequences=kept)))
+
+
+def _counts_on(before: model.Sequence, after: model.Sequence | None) -> bool:
+    """Whether a sequence goes on as it was, whoever owns it."""
+    return after is not None and (after.sql, after.reserved, after.first) == (
+        before.sql,
+        before.reserved,
+        before.first,
+    )

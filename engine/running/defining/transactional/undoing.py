@@ -184,7 +184,8 @@ def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key
     """Have all that is not on the shards be as it was. changed: sequences that have not only been drawn from."""
     now = gateway.catalog
     drawn = {one.key: one for one in now.sequences}
-    sequences = tuple(changed.get(one.key) or drawn.get(one.key, one) for one in before.sequences)
+    counted = [(one, changed.get(one.key) or drawn.get(one.key, one)) for one in before.sequences]
+    sequences = tuple(replace(one, reserved=far.reserved, first=far.first) for one, far in counted)
     after = replace(now, definitions=before.definitions, comments=before.comments, sequences=sequences)
     after = replace(after, grouped=_over_groups(before, now), strays=before.strays)
     if after == now and not changed:

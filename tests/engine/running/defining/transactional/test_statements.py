@@ -37,6 +37,7 @@ def test_rollback_undoes_each_kind_of_change(database: Database, session: Sessio
         ["ALTER VIEW adults RENAME TO grown"],
         ["DROP INDEX by_age", "CREATE INDEX by_age ON shop.items (price)"],
         ["DROP MACRO twice"],
+        ["DROP SCHEMA shop CASCADE", 'CREATE SCHEMA "Shop"'],
         ["ALTER TABLE notes DROP COLUMN parts"],
         ["ALTER TABLE notes ADD COLUMN parts.b INTEGER"],
         ["DROP INDEX by_twice", "ALTER TABLE notes ADD PRIMARY KEY (n)"],
@@ -130,7 +131,8 @@ def test_rows_too_many_for_memory_come_back_with_their_savepoint(tmp_path: Path)
 
 
 def test_sequences_give_no_value_twice(session: Session) -> None:
-    run(session, "BEGIN", "CREATE TABLE t (a INTEGER)", "SELECT nextval('numbers')", "ROLLBACK")
+    run(session, "BEGIN", "ALTER SEQUENCE numbers OWNED BY notes", "SELECT nextval('numbers')", "ROLLBACK")
+    assert session.database.catalog.sequences[0].owner is None
     assert rows(session, "SELECT nextval('numbers')") == [(22,)]
     run(session, "BEGIN", "SELECT nextval('numbers')", "ALTER SEQUENCE numbers RESTART")
     assert rows(session, "SELECT nextval('numbers')") == [(1,)]
