@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...errors import Error, NotSupportedError, SerializationError
+from ...errors import Error, SerializationError
 from ...storage import interruption
 from ...storage.operations import apply, decode
 from ...transactions import prepared as stored
@@ -40,11 +40,6 @@ class Preparing:
         prepared: Prepared | None = None
         try:
             prepared = own.shared.prepared.reserve(name, transaction)
-            if own.after_commit:
-                raise NotSupportedError(
-                    "a transaction cannot be prepared in which TRUNCATE has restarted sequences",
-                    hint="Leave out RESTART IDENTITY, and restart them by ALTER SEQUENCE.",
-                )
             with own.definitions.committing(transaction):
                 own.leave()
         except BaseException:

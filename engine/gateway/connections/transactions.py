@@ -82,8 +82,6 @@ class SessionTransactions:
         self.held = HeldRows(self)
         self.preparing = Preparing(self)
         self.definitions = Defining(self, self._savepoints, before_commit)
-        self.after_commit: list[Callable[[], None]] = []
-        """What is still to be done once the transaction is committed, outside of it."""
         self.check_layout: Callable[[], None] = lambda: None
         """Raises if the statement that runs was planned for rows that have moved since."""
 
@@ -118,12 +116,9 @@ class SessionTransactions:
             with suppress(Error):
                 self.roll_back()
             raise
-        left = self.after_commit
         self._release("COMMIT")
         self.current = None
         self.definitions.settle()
-        for action in left:
-            action()
         return True
 
     def _finish_checks(self, transaction: Transaction) -> None:
@@ -345,11 +340,8 @@ class SessionTransactions:
             self._commit(transaction)
         finally:
             self.current = None
-            left, self.after_commit = self.after_commit, []
             if transaction.state is State.ACTIVE:
                 self.shared.roll_back(transaction)
-        for action in left:
-            action()
 
     @contextmanager
     def atomic(self, numbers: Sequence[int], *, is_certain: bool = False) -> Iterator[dict[int, ShardWriter]]:
@@ -487,7 +479,6 @@ class SessionTransactions:
         self._savepoints.clear()
         self.keys.clear()
         self.held.forget()
-        self.after_commit = []
         self.snapshots.release(verb)
         if verb == "ROLLBACK":
             self.definitions.drop_made_elsewhere(self._connections.gateway)

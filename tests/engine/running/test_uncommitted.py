@@ -51,11 +51,9 @@ def test_only_readers_of_what_has_changed_wait(session: Session, other: Session)
     run(session, "UPDATE t SET v = 0", "CREATE OR REPLACE MACRO m() AS 2")
     for sql in (
         *(point, TOTAL, "FROM over_t", "FROM mine", "FROM query_table('t')", "EXECUTE p", "SELECT m()"),
-        *(
-            "CREATE TEMP TABLE c AS FROM t",
-            "SET VARIABLE x = (SELECT max(v) FROM t)",
-            "ALTER TABLE t SHARDS 2",
-        ),
+        *("FROM side.v", "FROM histogram(t, v)", "FROM histogram_values(getvariable('n'), v)"),
+        *("CREATE TEMP TABLE c AS FROM t", "SET VARIABLE x = (SELECT max(v) FROM t)"),
+        "ALTER TABLE t SHARDS 2",
         *("INSERT INTO u VALUES (1)", "GRANT SELECT ON u TO PUBLIC"),
     ):
         assert error_of(other, sql).sqlstate == "55P03", sql
