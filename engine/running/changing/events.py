@@ -93,7 +93,7 @@ class Event:
         """Raise NotSupportedError for what DuckDB refuses. chain: the triggers that have led to it."""
         if not self.triggers:
             return
-        if any(one.table[1:] == self.table.key for one in chain):
+        if any(one in chain for one in self.triggers):
             raise NotSupportedError(
                 "Recursive trigger chains are not yet supported (trigger cycle detected through"
                 f' trigger "{chain[-1].parts.name}" on table "{self.table.name}")',

@@ -175,12 +175,13 @@ def test_what_a_foreign_key_does_fires_them(session: Session) -> None:
     assert rows(session, LOG) == [("gone", 7, 1), ("new", 8, 5)]
 
 
-def test_a_chain_may_come_back_to_a_table_for_what_fires_nothing_there(session: Session) -> None:
+def test_a_chain_may_come_back_to_a_table_for_another_event(session: Session) -> None:
     run(session, "CREATE TRIGGER g AFTER DELETE ON t INSERT INTO log VALUES ('a', 1, 1)")
     run(session, "CREATE TRIGGER g AFTER INSERT ON log INSERT INTO t VALUES (7, 7)", "DELETE FROM t")
     assert rows(session, "FROM t") == [(7, 7)]
-    run(session, "CREATE TABLE u (id INTEGER)", "CREATE TRIGGER h AFTER INSERT ON t DELETE FROM u")
-    assert error_of(session, "DELETE FROM t").sqlstate == "0A000"
+    run(session, "CREATE TABLE u AS SELECT 1 AS id", "CREATE TRIGGER h AFTER INSERT ON t DELETE FROM u")
+    run(session, "DELETE FROM t")
+    assert rows(session, "FROM u") == []
 
 
 def test_a_temporary_table_does_not_take_the_place_of_one_that_a_body_uses(session: Session) -> None:
