@@ -24,6 +24,7 @@ from ..sql.classify import StatementKind
 from ..sql.explain import parse_explain
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind, Lexeme, scan, significant
+from ..sql.like_rows import with_unlike_rows
 from ..sql.locking import LockResource, parse_lock, without_row_locks
 from ..sql.names import name_at
 from ..sql.statement import Statement
@@ -56,6 +57,7 @@ _DIGITS = len(str(_MOST_PARAMETERS))
 _CANDIDATES = ("VARCHAR", "BIGINT", "DOUBLE", "TIMESTAMP", "INTERVAL", "VARCHAR[]", "BIGINT[]")
 """What a parameter may be that nobody has said anything about."""
 
+_CAST_TO_TEXT = re.compile(r"\$\d+::(?:varchar|text)\b(?!\s*\[|\s+array\b)", re.IGNORECASE)
 _WITH_ANY = re.compile(r"\b(?:any|all|some)\s*\(\s*[$]", re.IGNORECASE)
 _TOLD_BY_TEXT = frozenset({"SELECT", "WITH", "FROM", "VALUES", "TABLE", "("})
 """First words of queries that DESCRIBE takes; SHOW, CALL and others are queries too."""
@@ -141,7 +143,7 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
         joined = _joined_to_bytes(connection, asked) if None in known else {}
         joined = {number: one for number, one in joined.items() if known[number - 1] is None}
         asked = _with_casts(asked, joined)
-        inferred = _inferred(connection, asked, sorted(_numbers(asked))) if count else {}
+        inferred = _all_inferred(connection, asked) if count else {}
         for number, array in _of_arrays(connection, asked).items() if count else ():
             known[number - 1] = known[number - 1] or array
         types, cast = _settled(connection, asked, known, inferred)
@@ -173,7 +175,7 @@ def types_of_places(context: Context, sql: str) -> dict[int, str]:
     asked = as_queries(without_row_locks(sql) if kind is StatementKind.ROW_LOCKS else sql)
     with binding_connection(context, asked, kind) as connection:
         asked = _with_casts(asked, _joined_to_bytes(connection, asked))
-        return _inferred(connection, asked, sorted(_numbers(asked)))
+        return _all_inferred(connection, asked)
 
 
 def _told(context: Context, text: str, kind: StatementKind) -> tuple[Column, ...] | None:
@@ -262,6 +264,18 @@ def binding_connection(
         context.connections.permit_files(is_permitted=may_read_files)
         return nullcontext(context.connections.gateway)
     return context.connections.reader(shard, may_read_files=may_read_files)
+
+
+def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:
+    """The types that the places of parameters ask for.
+
+    Each that DuckDB leaves open takes a plan. So a long list is cut short, and what is cast to a text is not asked for.
+    """
+    short, like = with_unlike_rows(sql)
+    asked = _numbers(_CAST_TO_TEXT.sub("NULL", short))
+    found = dict.fromkeys(_numbers(short) - asked, "VARCHAR")
+    found |= _inferred(connection, short, sorted(asked)) if asked else {}
+    return {number: found[first] for number, first in like.items() if first in found} | found
 
 
 def _inferred(connection: duck.Connection, sql: str, numbers: Sequence[int]) -> dict[int, str]:
