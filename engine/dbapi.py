@@ -323,17 +323,25 @@ class Connection:
         self.messages += _messages(self._session)
 
     def _run(self, sql: str, parameters: Parameters, messages: list[Message]) -> Result:
-        """Run the statements of a text: the result of the last. What they have to tell is added to `messages`."""
+        """Run the statements of a text: the result of the last query. What they tell is added to `messages`."""
         sql, parameters = _checked(sql), _given(parameters)
         with self._lock:
             several = several_statements(sql)
             if not several:
                 return self._run_one(sql, 0, parameters, messages)
+            with_rows: Result | None = None
             for statement in several[:-1]:
-                with closing(self._run_one(statement.text, statement.start, None, messages)) as result:
-                    while result.fetchmany(BATCH_ROWS):  # A query may fail, or draw numbers, with any row.
-                        pass
-            return self._run_one(several[-1].text, several[-1].start, parameters, messages)
+                result = self._run_one(statement.text, statement.start, None, messages)
+                if result.columns:
+                    _read_out(with_rows)
+                    with_rows = result
+                    result.keep(BATCH_ROWS)
+                    result.check()
+            last = self._run_one(several[-1].text, several[-1].start, parameters, messages)
+            if with_rows is not None and not last.columns:
+                return with_rows
+            _read_out(with_rows)
+            return last
 
     def _run_one(self, sql: str, offset: int, parameters: Parameters, messages: list[Message]) -> Result:
         """Run a statement, in a transaction if one is due. offset: where it stands in the user's text."""
@@ -397,7 +405,8 @@ class Cursor:
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
         """Run a statement, or several with semicolons between them. Raises errors.Error.
 
-        The last one takes the parameters, and gives the rows. The first that fails ends it; those before it stay done.
+        The last one takes the parameters. The rows are those of the last one that gives any, as with DuckDB's client.
+        The first that fails ends it; those before it stay done.
         """
         self._check_open()
         self._end()
@@ -512,6 +521,14 @@ class Cursor:
         if self._result is None or not self._result.columns:
             raise ProgrammingError("the last statement gave no rows", sqlstate="24000")
         return self._result
+
+
+def _read_out(result: Result | None) -> None:
+    """Run a query to its end whose rows nobody gets: it may fail, or draw numbers, with any of them."""
+    if result is not None:
+        with closing(result):
+            while result.fetchmany(BATCH_ROWS):
+                pass
 
 
 def _messages(session: AnySession) -> list[Message]:

@@ -29,7 +29,7 @@ from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
 from .running import dispatch
 from .running.changing.handing_in import handed_in
-from .running.configuring import on_commit, paths, profiling
+from .running.configuring import invalidation, on_commit, paths, profiling
 from .running.context import Context
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
@@ -59,6 +59,10 @@ if TYPE_CHECKING:
 
 _ASKS = re.compile(r"(?i)current_s(?:chemas|etting)")
 """What may ask for something that DuckDB's connections have otherwise than the session."""
+_NAMES_BY_STRING = re.compile(
+    r"(?i)\s*(?:create|drop|alter|insert|update|delete|copy|truncate)\s[a-z\s]{0,40}+'"
+)
+"""What may write the name of its table as a string, which DuckDB takes."""
 _ASKS_WITHIN = 20_000
 """Behind so many characters there are only values."""
 
@@ -197,15 +201,23 @@ class Session:
         if self.context.on_commit:
             on_commit.catch_up(self.context)
         resolved = self.resolution(sql)
-        if resolved is None:
+        if self._resolver is not None and self.context.prepared:
+            self._resolver.renew_prepared(sql)
+        if resolved is None or self._resolver is None:
             return sql, self._run_resolved(sql, parameters, rows)
         with resolved.positions():
-            return resolved.text, self._run_resolved(resolved.text, parameters, rows)
+            result = self._run_resolved(resolved.text, parameters, rows)
+        self._resolver.note_prepared(sql)
+        return resolved.text, result
 
     def _run_resolved(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> Result:
-        if rows is not None:
-            return handed_in(self.context, rows, partial(self.context.run, sql, parameters))
-        return self.context.run(sql, parameters)
+        context = self.context
+        if rows is None and not context.kept:
+            return context.run(sql, parameters)
+        run = partial(context.run, sql, parameters)
+        return invalidation.run_by_policy(
+            context, sql, run if rows is None else partial(handed_in, context, rows, run)
+        )
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
         """A text as it means in every session what it means in this one; None if it does. Raises errors.Error.
@@ -214,7 +226,11 @@ class Session:
         """
         context = self.context
         is_usual = context.search_path is None and not context.kept
-        if self.client.node or (is_usual and (only_names or _ASKS.search(sql, 0, _ASKS_WITHIN) is None)):
+        if self.client.node or (
+            is_usual
+            and _NAMES_BY_STRING.match(sql) is None
+            and (only_names or _ASKS.search(sql, 0, _ASKS_WITHIN) is None)
+        ):
             return None
         if self._resolver is None:
             from .resolving.resolver import Resolver  # Late: most sessions set no path.

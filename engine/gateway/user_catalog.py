@@ -213,10 +213,25 @@ def _table_macro(name: str, query: str) -> str:
     the text depends on an argument. So there is one, which nobody gives, and by which nobody can choose another text.
     """
     text = quote_string(with_full_names(query))
+    if name == "duckdb_settings":
+        return _settings_macro(text)
     refusal = f"system.main.error('{name}() takes no arguments')"
     return (
         f"CREATE OR REPLACE MACRO {SCHEMA}.{name}(no_argument := NULL) AS TABLE"
         f" FROM system.main.query(CASE WHEN no_argument IS NULL THEN {text} ELSE {refusal} END)"
+    )
+
+
+def _settings_macro(text: str) -> str:
+    """As `_table_macro`, with the arguments by which DuckDB lists the settings that it otherwise hides."""
+    options = ("debug", "deprecated", "include_all")
+    given = " || ', ' || ".join(
+        f"'{name} := ' || CAST(CAST({name} AS BOOLEAN) AS VARCHAR)" for name in options
+    )
+    return (
+        f"CREATE OR REPLACE MACRO {SCHEMA}.duckdb_settings({', '.join(f'{name} := false' for name in options)})"
+        f" AS TABLE FROM system.main.query(CASE WHEN {' OR '.join(options)}"
+        f" THEN 'FROM system.main.duckdb_settings(' || {given} || ')' ELSE {text} END)"
     )
 
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from ..catalog.model import Catalog
 from ..gateway.home import HOME
 from ..running.context import Context
+from ..sql.references import Sort
 from ..storage import duck
-from .references import Sort
 
 Names = frozenset[tuple[str, str, str]]
 """(database, schema, name), in small letters. The name of a schema stands in it twice."""

@@ -12,10 +12,10 @@ from collections.abc import Iterator, Sequence
 from ..dialects.edits import Edit
 from ..errors import ProgrammingError
 from ..gateway.home import HOME
+from ..sql.references import Reference, Sort
 from ..sql.search_path import MAIN, Place, SearchPath
 from ..types import quote_identifier, quote_string
 from .known import Known
-from .references import Reference, Sort
 from .targets import Head
 
 _HOME = Place(HOME, MAIN)
@@ -159,6 +159,8 @@ class Qualifier:
                 yield Edit(reference.start, reference.end, text)
         elif not (is_home and qualifiers and qualifiers[0].lower() == place.schema.lower()):
             text = self._written(place, reference.sort, (last, *reference.behind), bare=reference.in_string)
+            if reference.sort is Sort.TYPE and reference.is_source:  # There it cannot have a schema.
+                text = f"(SELECT unnest(enum_range(CAST(NULL AS {text}))))"
             yield Edit(reference.start, reference.end, quote_string(text) if reference.in_string else text)
 
     def _written(self, place: Place, sort: Sort, name: Sequence[str], *, bare: bool = False) -> str:

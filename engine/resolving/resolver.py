@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ..dialects.edits import Edit, edited
 from ..dialects.translation import Translation, translation_of
@@ -17,15 +17,18 @@ from ..running.configuring import kept
 from ..running.context import Context
 from ..sql.classify import StatementKind, classify
 from ..sql.dialect import Dialect
+from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind, Lexeme, significant
 from ..sql.names import folded
+from ..sql.references import References, references
 from ..sql.search_path import SearchPath
+from ..sql.statement import Statement
+from ..sql.target import start_of_target
 from ..storage import duck
 from ..types import quote_identifier, quote_string
-from . import asking
+from . import arguments, asking
 from .known import Known
 from .qualifying import Qualifier, is_usual
-from .references import References, references
 from .targets import Head, head_of
 
 _ROWS = re.compile(
@@ -35,6 +38,9 @@ _ROWS = re.compile(
 _REMEMBERED = 256
 _LONG = 4096
 _KEPT_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
+_PREPARE = re.compile(r"\s*prepare\s", re.IGNORECASE)
+_EXECUTE = re.compile(r"\s*(?:explain\s[\w\s(),]*?)?execute\s", re.IGNORECASE)
+_TAKES_NAMES = re.compile(r"(?:query|query_table|val)\"?\s*\(", re.IGNORECASE)
 _DISTINCT_ON = re.compile(r"on\s*\(", re.IGNORECASE)
 
 
@@ -94,13 +100,51 @@ class Resolver:
 
     def _anew(self, sql: str, *, only_names: bool) -> _Resolved:
         self._has_names, circumstances = False, self._circumstances()
-        translation = translation_of(sql, self._edits(sql, only_names=only_names))
+        if only_names and _PREPARE.match(sql):
+            return _Resolved(None, False, circumstances)  # Its text is kept as it is written.
+        before = self._with_values(sql)
+        text = sql if before is None else before.text
+        translation = translation_of(text, self._edits(text, only_names=only_names))
+        translation = before if translation is None else replace(translation, before=before)
         known = _Resolved(translation, self._has_names, circumstances)
-        if len(sql) <= _LONG:
+        if len(sql) <= _LONG and before is None:
             if len(self._texts) >= _REMEMBERED:
                 self._texts.clear()
             self._texts[sql, only_names] = known
         return known
+
+    def _with_values(self, sql: str) -> Translation | None:
+        """The statement with strings for the names that it computes."""
+        if is_usual(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
+            return None
+        lexemes = significant(sql)
+        head = head_of(lexemes)
+        if head.kind in ("MACRO", "FUNCTION"):
+            return None  # They come with each call.
+        self._prepare()
+        found = references(lexemes, head.rest, has_columns=head.has_columns)
+        return translation_of(
+            sql, list(arguments.computed(self._context.connections.gateway, sql, lexemes, found))
+        )
+
+    def renew_prepared(self, sql: str) -> None:
+        """Before an EXECUTE: have its statement mean what its names mean now. Raises errors.Error."""
+        prepared = self._context.prepared
+        name = significant(sql[found.end() :][:_LONG])[:1] if (found := _EXECUTE.match(sql)) else []
+        known = prepared.get(name[0].identifier.lower()) if name else None
+        if known is not None:
+            written = known.written or known.sql
+            resolved = self.resolved(written)
+            text = written if resolved is None else resolved.text
+            prepared[known.name.lower()] = replace(known, sql=text, written=written)
+
+    def note_prepared(self, sql: str) -> None:
+        """Behind a statement that ran in other words than these: if it is a PREPARE, keep them."""
+        lexemes = significant(sql) if _PREPARE.match(sql) else []
+        known = self._context.prepared.get(lexemes[1].identifier.lower()) if len(lexemes) > 3 else None
+        if known is not None:
+            written = number_parameters(Statement(sql).text[lexemes[3].start :])
+            self._context.prepared[known.name.lower()] = replace(known, written=written)
 
     def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:
         path = self._context.search_path or SearchPath()
@@ -116,6 +160,7 @@ class Resolver:
             if whole is not None:
                 return [whole]
             edits += self._of_names(lexemes, path, head, found)
+        edits += list(_without_strings(lexemes, head, found, edits))
         if not only_names and not _is_kept_as_text(lexemes, head):
             edits += asking.answers(lexemes, path, values)
         if self._context.dialect is Dialect.DUCKDB:  # The other one calls columns by the last parts of names.
@@ -130,7 +175,8 @@ class Resolver:
             return []
         self._has_names = True
         self._prepare()
-        edits = list(Qualifier(path, self._known, head).edits(found.names))
+        passed = arguments.tables_of_macros(lexemes, found, self._context.gateway.catalog.definitions)
+        edits = list(Qualifier(path, self._known, head).edits([*found.names, *passed]))
         for query in found.queries:
             text = query.string or ""
             inner = self._edits(text, only_names=False)
@@ -160,6 +206,17 @@ def _without_rows(sql: str) -> int:
     if _ROWS.fullmatch(sql) is None:
         return len(sql)
     return sql.index("(")
+
+
+def _without_strings(
+    lexemes: list[Lexeme], head: Head, found: References, edits: Sequence[Edit]
+) -> Iterator[Edit]:
+    """The table that a statement defines or changes by a name, where it is written as a string."""
+    at = start_of_target(lexemes)
+    start = lexemes[at].start if 0 < at < len(lexemes) and lexemes[at].kind is Kind.STRING else None
+    for one in (*head.used, *found.names, *filter(None, [head.made])):
+        if one.start == start and not any(edit.start == start for edit in edits):
+            yield Edit(one.start, one.end, quote_identifier(one.name[0]))
 
 
 def _is_ours(lexemes: list[Lexeme]) -> bool:

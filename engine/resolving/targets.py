@@ -1,6 +1,6 @@
 """What the first words of a definition, a GRANT or an admin command name, where no clause of a query tells.
 
-Leaves to others: the rest of the statement (`references.py`).
+Leaves to others: the rest of the statement (`sql/references.py`).
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from ..sql.lexer import Kind, Lexeme
+from ..sql.references import Reference, Sort, in_string, reference_at
 from ..sql.target import start_of_target
-from .references import Reference, Sort, in_string, reference_at
 
 _SORTS = {
     "TABLE": Sort.RELATION,
@@ -77,7 +77,7 @@ def head_of(lexemes: list[Lexeme]) -> Head:
 def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
     at = start_of_target(lexemes)
     kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
-    if kind not in words[1 : at + 1]:
+    if not kind or kind not in words[1 : at + 1]:
         return Head(len(words))  # Of roles, alerts, secrets.
     at += words[at - 1] == "RECURSIVE"
     if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):

@@ -16,7 +16,6 @@ from ..results.result import Result
 from ..sql import nesting
 from ..sql.classify import StatementKind
 from ..sql.isolation import Isolation
-from ..sql.sequences import draws
 from ..sql.statement import Statement
 from ..storage import duck, interruption
 from ..storage.rows import HANDED_IN
@@ -25,7 +24,7 @@ from ..system_tables.protection import check_target
 from ..types import Parameters
 from . import administering, explaining, fencing, local, locks, settings, switches, truncating, uncommitted
 from .changing import changes, listed_rows, small_writes, temporary
-from .configuring import dependencies, on_commit
+from .configuring import dependencies, on_commit, paths
 from .context import Context
 from .defining import definitions
 from .permitting import permission
@@ -84,8 +83,7 @@ def _create_table(context: Context, statement: Statement, parameters: Parameters
 def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
     from .defining.drawn_columns import add_drawn_column
 
-    added = add_drawn_column(context, statement) if draws(statement.text) else None
-    return added or definitions.define(context, statement, parameters)
+    return add_drawn_column(context, statement) or definitions.define(context, statement, parameters)
 
 
 _HANDLERS: dict[StatementKind, _Handler] = {
@@ -166,10 +164,8 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
         _settle_moment(context, statement)
         if own.snapshots.is_held:
             switches.check_snapshot(context, statement)
-        if _MAY_TAKE_AWAY.match(statement.written) and dependencies.are_kept(context):
-            result = dependencies.guarded(
-                context, statement, partial(_run_anywhere, context, statement, parameters)
-            )
+        if _MAY_TAKE_AWAY.match(statement.written):
+            result = _run_taking_away(context, statement, parameters)
         else:
             result = _run_anywhere(context, statement, parameters)
     except switches.MovedError:
@@ -194,6 +190,15 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
     transaction = own.explicit
     if result.streaming and transaction is not None:
         result.on_error = lambda error: _fail(context, error) if own.explicit is transaction else None
+    return result
+
+
+def _run_taking_away(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run what may drop or rename something, on which a view or the session's search path may depend."""
+    run_it = partial(_run_anywhere, context, statement, parameters)
+    result = dependencies.guarded(context, statement, run_it) if dependencies.are_kept(context) else run_it()
+    if context.search_path is not None and statement.kind is StatementKind.DROP:
+        paths.leave_dropped(context, statement)
     return result
 
 
@@ -363,6 +368,8 @@ def _run_alone(context: Context, statement: Statement, parameters: Parameters) -
             return known
     else:
         _bring_held(context, statement)
+        if (spelled := temporary.spelled_out(context, statement)) is not None:
+            statement, is_hidden = spelled, False
     if statement.kind is StatementKind.EMPTY:
         return Result((), "")
     with permission.auditing(context, statement):

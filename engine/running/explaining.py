@@ -13,13 +13,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
+from ..gateway.access_control import EMBEDDED
 from ..gateway.composed import Composed, at_position, check, numbered_from, part_of_statement
 from ..results.result import Result
 from ..results.row_source import BATCH_ROWS
 from ..shards.binding import attached_sql
 from ..sql.classify import StatementKind
 from ..sql.clauses import parse_create_table
-from ..sql.explain import ExplainParts, parse_explain
+from ..sql.explain import AS_SQL, ExplainParts, parse_explain
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import significant
 from ..sql.locking import without_row_locks
@@ -29,7 +30,7 @@ from ..system_tables.filling import fill_system_tables
 from ..types import Column, Parameters, Row
 from . import prepared
 from .context import Context
-from .reading.queries import plan_anew, shards_read, shared_plan
+from .reading.queries import plan_anew, shards_read, shared_plan, stream
 from .reading.row_numbers import with_rowids
 
 if TYPE_CHECKING:
@@ -69,6 +70,8 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
     inner = Statement(body)
     if inner.kind is StatementKind.EMPTY:
         raise ProgrammingError("EXPLAIN needs a statement", sqlstate="42601", position=len(sql) + 1)
+    if parts.format == AS_SQL:
+        return _explain_as_sql(context, sql, parameters)
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
         query = with_rowids(context, without_row_locks(body))
         return _explain_query(context, query, parameters, parts)
@@ -83,6 +86,15 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
         hint="It takes queries, changes of rows and of definitions, COPY and settings.",
         position=parts.body_start + 1,
     )
+
+
+def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Result:
+    """DuckDB's own answer. It names shards, and shows what views and statistics say: not for everybody."""
+    if context.client.protocol != EMBEDDED and not context.gateway.access.may_everything(context.client):
+        raise ProgrammingError("permission denied: EXPLAIN (SQL) is for superusers", sqlstate="42501")
+    fill_system_tables(context.gateway, sql)
+    context.gateway.transactions.show()
+    return stream(context, context.connections.gateway, sql, parameters)
 
 
 def _explain_other(
@@ -215,6 +227,10 @@ def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
     if parts.format == "text":
         tree = None if values["tier"] == "other" else values
         return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=tree)
+    if parts.format == AS_SQL:
+        raise NotSupportedError(
+            "EXPLAIN (SQL) does not take tables over groups", hint="Leave the option out."
+        )
     if parts.format != "json":
         from ..planner.drawing import drawn
 

@@ -75,6 +75,8 @@ class Prepared:
     sql: str
     parameters: tuple[str, ...]
     result_types: tuple[str, ...] | None
+    written: str = ""
+    """What `sql` was before a search path said what its names mean; empty if none has."""
 
 
 def prepare(context: Context, sql: str) -> Result:

@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import pairwise
+from typing import Any
 from uuid import uuid4
 
+from ..errors import NotSupportedError
 from ..sql.lexer import Kind, significant
 from ..storage import duck
 from ..storage.operations import Operation
@@ -36,14 +38,34 @@ def _is_state(column: Column) -> bool:
 
 def as_values(connection: duck.Connection, table: str, columns: Sequence[Column]) -> tuple[Column, ...]:
     """The columns of a table, with the types of the values in place of states. Raises errors.Error."""
-    schema = duck.arrow_schema(connection, f"SELECT * FROM {table}", None)
-    # On a connection of its own: that of a shard may be in a transaction.
-    with connection.cursor() as beside:
-        types = duck.guarded(lambda: beside.from_arrow(schema.empty_table()).types)
+    types = [one[1] for one in duck.execute(connection, f"SELECT * FROM {table} LIMIT 0").description]
+    duck.guarded(connection.fetchall)
     return tuple(
-        replace(column, type=str(kind)) if _is_state(column) else column
+        replace(column, type=_of_values(kind)) if _is_state(column) else column
         for column, kind in zip(columns, types, strict=True)
     )
+
+
+def _of_values(kind: Any) -> str:
+    """The text of a type of DuckDB's client, without the name that hides what it is."""
+    if STATE not in str(kind):
+        return str(kind)
+    parts = kind.children if kind.id in ("list", "array", "struct", "map", "decimal") else []
+    match kind.id:
+        case "list" | "array":
+            return f"{_of_values(parts[0][1])}[{''.join(str(size) for _, size in parts[1:])}]"
+        case "struct":
+            return (
+                f"STRUCT({', '.join(f'{quote_identifier(name)} {_of_values(one)}' for name, one in parts)})"
+            )
+        case "map" | "decimal":
+            return f"{kind.id.upper()}({', '.join(_of_values(one) for _, one in parts)})"
+        case "enum" | "union" | "tuple":
+            raise NotSupportedError(
+                f"a table cannot keep the state of an aggregate that is a value of the type {kind.id.upper()}",
+                hint="Aggregate the values as texts.",
+            )
+    return str(kind.id).upper()
 
 
 def pattern_of(connection: duck.Connection, table: str) -> Rows:

@@ -11,6 +11,8 @@ _TRUE = frozenset({"TRUE", "ON", "1"})
 _FALSE = frozenset({"FALSE", "OFF", "0"})
 _ANALYZE = ("ANALYZE", "ANALYSE")
 FORMATS = ("text", "json", "yaml", "html", "graphviz", "mermaid")
+AS_SQL = "sql"
+"""The format of `EXPLAIN (SQL)`: a query that does what the optimized plan does."""
 _AS_TEXT = frozenset({"default", "compact", "query_tree", "query_tree_optimizer", "no_output"})
 """DuckDB's other names and kinds of text."""
 
@@ -37,6 +39,8 @@ def parse_explain(sql: str) -> ExplainParts:
         match option[0].upper:
             case "ANALYZE" | "ANALYSE":
                 analyze = _boolean(option)
+            case "SQL":
+                form = AS_SQL if _boolean(option) else form
             case "FORMAT":
                 form = _format(option)
             case _:

@@ -214,7 +214,7 @@ def arrow_stream(
     _export(connection, exported=False)
     try:
         relation = connection.sql(sql) if parameters is None else connection.sql(sql, params=parameters)
-        yield from relation.to_arrow_reader(batch_rows)
+        yield from _for_exact_arrow(relation).to_arrow_reader(batch_rows)
     except duckdb.Error as error:
         raise translate(error, sql) from None
     except (OSError, pa.ArrowException) as error:
@@ -252,7 +252,7 @@ def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa
     _export(connection, exported=False)
     try:
         relation = connection.sql(sql) if parameters is None else connection.sql(sql, params=parameters)
-        return relation.to_arrow_reader().schema
+        return _for_exact_arrow(relation).to_arrow_reader().schema
     except duckdb.Error as error:
         raise translate(error, sql) from None
 
@@ -294,7 +294,37 @@ def open_export(
     """
     interruption.check()
     _export(connection, exported=not is_exact)
-    return guarded(lambda: relation.to_arrow_reader(batch_rows), sql)
+    return guarded(
+        lambda: (_for_exact_arrow(relation) if is_exact else relation).to_arrow_reader(batch_rows), sql
+    )
+
+
+_EXTENSIONS = frozenset({"hugeint", "uhugeint", "boolean", "uuid", "bit", "time with time zone"})
+"""Types that exact Arrow has as extensions. DuckDB 2.0.1 crashes where the state of an aggregate is of one of them."""
+
+
+def _for_exact_arrow(relation: Relation) -> Relation:
+    """The relation with the plain values in place of such states. Raises NotSupportedError where they are nested."""
+    kinds = relation.types
+    if not any(map(_has_such_state, kinds)):
+        return relation
+    columns = []
+    for number, (name, kind) in enumerate(zip(relation.columns, kinds, strict=True), 1):
+        if _has_such_state(kind) and kind.id not in _EXTENSIONS:
+            raise errors.NotSupportedError(
+                f'Arrow does not take the states of aggregates inside of "{name}"',
+                hint="Give each state a column of its own.",
+            )
+        value = f"CAST(#{number} AS {kind.id})" if _has_such_state(kind) else f"#{number}"
+        columns.append(f"{value} AS {quote_identifier(name)}")
+    return relation.project(", ".join(columns))
+
+
+def _has_such_state(kind: Any) -> bool:
+    if "AGGREGATE_STATE" not in str(kind):
+        return False
+    is_nested = kind.id in ("list", "array", "struct", "map", "union", "tuple")
+    return any(_has_such_state(one) for _, one in kind.children) if is_nested else kind.id in _EXTENSIONS
 
 
 def exported_schema(kinds: Sequence[tuple[str, str]]) -> pa.Schema:

@@ -157,7 +157,7 @@ def test_errors_have_the_standard_classes(connection: dbapi.Connection) -> None:
         ("INSERT INTO t VALUES (1, 'again')", dbapi.IntegrityError),
         ("SELECT nosuch FROM t", dbapi.ProgrammingError),
         ("SELECT CAST('x' AS INT)", dbapi.DataError),
-        ("EXPLAIN ANALYZE CREATE TABLE u (i INT)", dbapi.NotSupportedError),
+        ("EXPLAIN BEGIN", dbapi.NotSupportedError),
     ):
         with pytest.raises(kind) as caught:
             connection.execute(sql).fetchall()
@@ -209,8 +209,7 @@ def test_definitions_end_a_transaction_that_has_only_read(connection: dbapi.Conn
     assert not connection.in_transaction
     connection.execute("SELECT count(*) FROM t").fetchall()
     connection.execute("INSERT INTO u VALUES (1)")
-    with pytest.raises(dbapi.NotSupportedError, match="inside a transaction"):
-        connection.execute("DROP TABLE u")
+    connection.execute("DROP TABLE u")
     connection.rollback()
     assert connection.execute("SELECT count(*) FROM u").fetchone() == (0,)
 
@@ -347,3 +346,14 @@ def test_closed_objects_are_refused(connection: dbapi.Connection) -> None:
     for call in (connection.cursor, connection.commit, connection.rollback, lambda: connection.database):
         with pytest.raises(dbapi.InterfaceError):
             call()
+
+
+def test_of_several_statements_the_last_takes_the_parameters_and_an_error_has_its_place() -> None:
+    with duckraft.connect(shards=2) as connection:
+        found = connection.execute("CREATE TABLE t AS SELECT 1 AS x; SELECT x + ? FROM t", [2])
+        assert found.fetchall() == [(3,)]
+        sql = "INSERT INTO t VALUES (2); SELECT nosuch FROM t; DELETE FROM t"
+        with pytest.raises(duckraft.ProgrammingError) as raised:
+            connection.execute(sql)
+        assert raised.value.position == sql.index("nosuch") + 1
+        assert connection.execute("SELECT count(*) FROM t").fetchall() == [(2,)]

@@ -2,7 +2,7 @@
 
 At the gateway the expressions of all clauses stand in one query, beside both sides, where a name that both have would
 be ambiguous. DuckDB's parser tells where such names are.
-Leaves to others: names inside subqueries, which these may explain themselves.
+Leaves to others: names inside subqueries, which these may explain themselves (`shadowing.py`).
 """
 
 from __future__ import annotations

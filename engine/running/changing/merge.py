@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from ...catalog.model import Table
 from ...errors import IntegrityError, invariant
@@ -34,6 +35,7 @@ from .across import (
 )
 from .bare_names import SOURCE_ROW, qualifiers
 from .identity import ROW
+from .shadowing import with_one_side
 from .staged_change import STEP, numbered_rows, staging_table
 from .unsteady import calls_unsteady_function
 
@@ -61,7 +63,12 @@ def run_merge(
 def merge(connections: SessionConnections, target: Target, parameters: Parameters) -> Result:
     """Run a MERGE. Raises errors.Error; then no shard has changed."""
     names = [column.name for column in target.table.columns]
-    target = replace(target, qualifiers=qualifiers(connections.gateway, target.parts, target.alias, names))
+    parts = with_one_side(
+        target.parts, target.alias, names, partial(_source_columns, connections, target, parameters)
+    )
+    target = replace(
+        target, parts=parts, qualifiers=qualifiers(connections.gateway, parts, target.alias, names)
+    )
     computed = [
         _computed(connections, target, number, clause, parameters)
         for number, clause in enumerate(target.parts.clauses)

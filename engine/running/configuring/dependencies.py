@@ -6,11 +6,10 @@ statements of this node's clients.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
 
 from ...catalog.model import Definition
-from ...errors import Error, ProgrammingError
+from ...errors import ProgrammingError
 from ...gateway.fixed_names import Mentioning, mentioning
 from ...gateway.mentions import Mention
 from ...results.result import Result
@@ -19,8 +18,8 @@ from ...sql.lexer import significant
 from ...sql.several import one_by_one
 from ...sql.statement import Statement
 from ...sql.target import name_of_target, start_of_target
-from ...storage import interruption
 from ...types import quote_identifier
+from ..changing.trying import as_one
 from ..context import Context
 from . import kept
 
@@ -67,26 +66,10 @@ def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -
             detail="\n".join(f'{one.kind.lower()} "{one.name}" depends on it.' for one in dependents),
             hint="Drop them first, or use DROP … CASCADE.",
         )
-    with _as_one(context):
+    with as_one(context):
         for one in reversed(dependents):
             context.run(f"DROP {one.kind} {quote_identifier(one.schema)}.{quote_identifier(one.name)}")
         return run()
-
-
-@contextmanager
-def _as_one(context: Context) -> Iterator[None]:
-    """The statements of the block are one transaction, on whichever node they run, or parts of the session's."""
-    if context.connections.transactions.explicit is not None:
-        yield
-        return
-    context.run("BEGIN")
-    try:
-        yield
-    except BaseException:
-        with interruption.undisturbed(), suppress(Error):
-            context.run("ROLLBACK")
-        raise
-    context.run("COMMIT")
 
 
 def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:

@@ -1,7 +1,7 @@
 """Settings of DuckDB's that never reach it: duckraft does what they say, or says that they have no effect here.
 
 Promises: they take the values that DuckDB takes, and `current_setting()` and `duckdb_settings()` show them.
-Leaves to others: what the values do (`profiling.py`, `dependencies.py`, `resolving`).
+Leaves to others: what the values do (the modules beside it, and `resolving`).
 """
 
 from __future__ import annotations
@@ -58,8 +58,10 @@ _OF_NODE = frozenset(
     {"lock_configuration", "allowed_configs", "enable_view_dependencies", "enable_macro_dependencies"}
 )
 """Those with one value for all sessions of a node."""
+DEFAULT_POLICY, CURRENT_POLICY = (f"{one}_transaction_invalidation_policy" for one in ("default", "current"))
 NAMES = frozenset(
     {*WITHOUT_EFFECT, *_OF_NODE, "preserve_identifier_case", "enable_profiling", "profiling_output"}
+    | {DEFAULT_POLICY, CURRENT_POLICY}
 )
 _ALIASES = {"wal_autocheckpoint": "checkpoint_threshold", "profile_output": "profiling_output"}
 _NEVER_LOCKED = ("schema", "search_path")

@@ -8,8 +8,9 @@ from __future__ import annotations
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
 from ...sql.lexer import Lexeme
-from ...sql.names import name_at
+from ...sql.names import name_at, object_name
 from ...sql.search_path import MAIN, Place, SearchPath, names_in_path
+from ...sql.statement import Statement
 from ...storage import duck
 from ..context import Context
 from ..duckdb_settings import given_value
@@ -53,6 +54,16 @@ def take_path(context: Context, path: SearchPath | None) -> None:
     """Have the session's names mean what a path says from now on; None for no path. Raises errors.Error."""
     context.search_path = path
     kept.show(context)
+
+
+def leave_dropped(context: Context, statement: Statement) -> None:
+    """Behind a DROP: if it was of the current schema, `main` is that from now on, as in DuckDB. Raises errors.Error."""
+    path = context.search_path
+    if path is None or not path.ends_in_main or statement.object_kind != "SCHEMA":
+        return
+    *database, schema = (part.lower() for part in object_name(statement.text, "SCHEMA"))
+    if (database or [HOME], schema) == ([path.current.database.lower() or HOME], path.current.schema.lower()):
+        take_path(context, SearchPath((Place(path.current.database, MAIN),)))
 
 
 def check_is_not_current(context: Context, lexemes: list[Lexeme]) -> None:

@@ -1,6 +1,7 @@
-"""ALTER TABLE … ADD COLUMN with a default that draws from a sequence, which a shard cannot.
+"""ALTER TABLE … ADD COLUMN with a default that draws from a sequence, which a shard cannot, or that reads the clock,
+which each would at another moment.
 
-The column is added without it, filled by an UPDATE, which draws at the gateway, and then gets its default.
+The column is added without it, filled by an UPDATE, which sees to both, and then gets its default.
 Promises: the three are one transaction, or parts of the session's. The UPDATE fires no triggers.
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 
 from ...gateway.composed import at_position
 from ...results.result import Result
+from ...sql.determinism import instants
 from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
 from ...sql.sequences import draws
@@ -35,10 +37,14 @@ def add_drawn_column(context: Context, statement: Statement) -> Result | None:
     at += 1 + (words[at + 1] == "COLUMN")
     may_be_there = words[at : at + 3] == ["IF", "NOT", "EXISTS"]
     column = lexemes[at + 3 * may_be_there]
+    if column.upper == "DEFAULT":
+        return None
     first = words.index("DEFAULT", at)
+    if words[first - 1] == "SET" or first + 1 == len(words):
+        return None  # What a foreign key does, or nothing that DuckDB takes.
     end = _end_of_default(lexemes, first + 1)
     default = sql[lexemes[first].end : lexemes[end - 1].end]
-    if not draws(default) or sql[column.end :].lstrip().startswith("."):
+    if not (draws(default) or instants(default)) or sql[column.end :].lstrip().startswith("."):
         return None
     blanked = [(first, end), *((at, at + 2) for at in _not_null(lexemes) if not first <= at < end)]
     for one, behind in blanked:

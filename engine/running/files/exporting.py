@@ -80,7 +80,7 @@ def transfer(context: Context, statement: Statement, parameters: Parameters) -> 
     transaction = context.connections.transactions.explicit
     if transaction is not None and lexemes[0].upper == "EXPORT" and not context.gateway.catalog.grouped:
         return _export_own(context, transaction, statement, lexemes)
-    if transaction is not None:
+    if transaction is not None and (lexemes[0].upper != "IMPORT" or context.gateway.groups is not None):
         raise NotSupportedError(
             f"{lexemes[0].upper} cannot be used inside a transaction",
             sqlstate="25001",

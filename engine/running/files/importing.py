@@ -12,11 +12,12 @@ import json
 import re
 import uuid
 from collections.abc import Container, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import PurePath
 
 from ...errors import DataError, Error, Notice, NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.composed import at_position
+from ...gateway.home import HOME
 from ...gateway.outline import loading
 from ...results.result import Result
 from ...sharding.values import name_list
@@ -26,12 +27,14 @@ from ...sql.declared_types import POSTGRESQL
 from ...sql.insert import CopyParts
 from ...sql.lexer import Kind, Lexeme, significant
 from ...sql.names import folded, object_name
+from ...sql.search_path import MAIN, SearchPath
 from ...sql.sequences import draws
 from ...sql.split import StatementText, split_script
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...storage import duck, interruption
 from ...types import quote_identifier, quote_string
+from ..changing.trying import as_one, trying
 from ..context import Context
 
 SCHEMA, LOAD, EXACT = "schema.sql", "load.sql", "exact.duckdb"
@@ -67,6 +70,19 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
         raise NotSupportedError("this form of IMPORT DATABASE is not supported")
     directory = lexemes[2].text[1:-1].replace("''", "'")
     schema, load = (_text(context, directory, name) for name in (SCHEMA, LOAD))
+    current = (context.search_path or SearchPath()).current
+    if current.database.lower() not in ("", HOME) and EXACT_MARK not in load:
+        with context.connections.reader(None) as connection:  # No session's own connection changes its path.
+            duck.execute(
+                connection, f"USE {quote_identifier(current.database)}.{quote_identifier(current.schema)}"
+            )
+            duck.execute(connection, sql)
+        return Result((), "IMPORT")
+    if current.database.lower() not in ("", HOME) or current.schema.lower() != MAIN:
+        raise NotSupportedError(
+            f'this export cannot be imported while "{current}" is the current schema',
+            hint=f"USE {HOME} first.",
+        )
     loads = [(statement, loading(statement.text)) for statement in split_script(load).all_statements()]
     keys = _KEY.findall(schema)
     keys_later = {_place(name_of_target(key) or ("",)) for key in keys}
@@ -79,16 +95,9 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
             if _place(parts.name) in tables:
                 _load(context, directory, statement, parts)
         others = [one for one in loads if _place(one[1].name) not in tables]
-        if others:
-            _run(context, "BEGIN")
-            try:
-                for statement, parts in others:
-                    _load(context, directory, statement, parts)
-            except BaseException:
-                with interruption.undisturbed():
-                    _run(context, "ROLLBACK")
-                raise
-            _run(context, "COMMIT")
+        with as_one(context) if others else nullcontext():
+            for statement, parts in others:
+                _load(context, directory, statement, parts)
         run_all(context, keys)
         for text in _TRIGGER.findall(schema):
             _make_trigger(context, text)
@@ -102,7 +111,8 @@ def _make_trigger(context: Context, text: str) -> None:
     except ValueError:
         raise DataError(f"{SCHEMA} has a trigger that cannot be read: {text}", sqlstate="22000") from None
     try:
-        _run(context, sql)
+        with trying(context):
+            _run(context, sql)
     except ProgrammingError as error:
         context.notices.append(
             Notice(f"a trigger was left out: {error.message}", sqlstate="01000", hint=sql, severity="WARNING")
@@ -141,6 +151,9 @@ def type_comment(declared: str, duckdb: str) -> str:
 def all_or_nothing(context: Context) -> Iterator[Made]:
     """What is made inside, and noted in the list, is taken away again if the block fails."""
     made: Made = []
+    if context.connections.transactions.explicit is not None:
+        yield made  # The transaction fails with it.
+        return
     try:
         yield made
     except BaseException as error:
@@ -170,7 +183,8 @@ def run_schema(
         failed: list[tuple[StatementText, Error]] = []
         for statement in waiting:
             try:
-                _define(context, statement, made, keys_later, may_spread=may_spread)
+                with trying(context):
+                    _define(context, statement, made, keys_later, may_spread=may_spread)
             except Error as error:
                 if error.sqlstate not in _MISSING:
                     raise

@@ -3,7 +3,7 @@
 DuckDB's parser gives out trees of queries only; this reads every statement. Promises: it never fails. Common table
 expressions are left out where they are seen. It may take a word for a name that is none, such as `NULL` for a type:
 nothing is called so.
-Leaves to others: the first words of a definition (`targets.py`), what the names mean (`qualifying.py`).
+Leaves to others: the first words of a definition, and what the names mean (`resolving`).
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import Enum
 
-from ..sql.lexer import Kind, Lexeme, significant
-from ..sql.names import folded, name_at
+from .lexer import Kind, Lexeme, significant
+from .names import folded, name_at
 
 
 class Sort(Enum):
@@ -32,7 +32,8 @@ class Reference:
 
     in_string: it is written as a string, and must stay one. is_parent: a foreign key refers to it. receiver: of a
     function that is called as in `x.f(…)`, where `x` begins, the dot, and the end of the opening parenthesis.
-    behind: the name of a column that follows it in the span.
+    behind: the name of a column that follows it in the span. is_source: a function that stands in a FROM, or a type
+    whose values are those of a PIVOT.
     """
 
     sort: Sort
@@ -43,6 +44,7 @@ class Reference:
     is_parent: bool = False
     receiver: tuple[int, int, int] | None = None
     behind: tuple[str, ...] = ()
+    is_source: bool = False
 
 
 @dataclass(slots=True)
@@ -83,6 +85,8 @@ class _Level:
     expressions: frozenset[str] = frozenset()
     defined: str = ""
     is_recursive: bool = False
+    recurring: str = ""
+    """The recursive one that is seen from the next UNION on."""
     element: int = 0
     operand: int = 0
 
@@ -198,8 +202,9 @@ class _Reader:
             inner.clause = _Clause.COLUMNS
         elif is_type and inner.call in ("MAP", "TUPLE"):
             inner.clause = _Clause.TYPES
-        if level.clause is _Clause.WITH and level.is_recursive:
-            inner.expressions |= {level.defined}
+        inner.recurring = (
+            level.defined if level.clause is _Clause.WITH and level.is_recursive else level.recurring
+        )
         level.wants = ""
         self._levels.append(inner)
 
@@ -230,6 +235,8 @@ class _Reader:
         """Take in a word that tells what follows: whether it is one."""
         word, before, behind = self._word(index), self._word(index - 1), self._word(index + 1)
         in_from = level.clause in (_Clause.FROM, _Clause.ON)
+        if word == "UNION" and level.recurring:
+            level.expressions |= {level.recurring}
         if self._is_type(level, index) and word not in ("TABLE", "REFERENCES"):
             return False
         if word in ("SELECT", "RETURNING"):
@@ -309,7 +316,7 @@ class _Reader:
             return index + 1
         reference, behind = found
         if wants == _SOURCE and self._word(behind) == "(":
-            self._call(replace(reference, sort=Sort.FUNCTION), behind)
+            self._call(replace(reference, sort=Sort.FUNCTION, is_source=True), behind)
         elif (
             len(reference.name) > 1 or wants != _SOURCE or folded(reference.name[0]) not in level.expressions
         ):
@@ -328,7 +335,9 @@ class _Reader:
             if index == level.element:
                 level.defined = folded(reference.name[-1])
         elif is_literal or self._is_type(level, index):
-            self._found.names.append(replace(reference, sort=Sort.TYPE))
+            self._found.names.append(
+                replace(reference, sort=Sort.TYPE, is_source=self._word(index - 1) == "IN")
+            )
         elif self._word(behind) == "(" and level.clause is not _Clause.FROM:
             if self._word(behind - 2) == ".":
                 receiver = (lexemes[level.operand].start, lexemes[behind - 2].start, lexemes[behind].end)
@@ -343,6 +352,7 @@ class _Reader:
         before = self._word(index - 1)
         return (
             before == "::"
+            or (before == "IN" and (level.verb.startswith("PIVOT") or level.call == "PIVOT"))
             or (before == "AS" and level.call in ("CAST", "TRY_CAST"))
             or (level.clause is _Clause.COLUMNS and index == level.element + 1)
             or (level.clause is _Clause.TYPES and index == level.element)

@@ -1,0 +1,33 @@
+"""`default_transaction_invalidation_policy` and `current_…`: whether a mistake of syntax or names ends a transaction.
+
+Where it does not, each statement costs a savepoint, and the rows of a query are read before it returns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...results.result import Result
+from ...results.row_source import BATCH_ROWS
+from ...sql.classify import StatementKind, classify
+from ..changing.trying import trying
+from ..context import Context
+from .kept import CURRENT_POLICY, DEFAULT_POLICY
+
+_FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
+
+
+def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Result:
+    """Run a statement of the client. Raises errors.Error."""
+    if context.connections.transactions.explicit is None:
+        context.kept.pop(CURRENT_POLICY, None)  # It was that of a transaction which has ended.
+        return run()
+    policy = context.kept.get(CURRENT_POLICY) or context.kept.get(DEFAULT_POLICY)
+    if policy is None or policy.text.upper() != _FORGIVING or classify(sql).kind is StatementKind.TRANSACTION:
+        return run()
+    with trying(context):
+        result = run()
+        if not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
+        result.check()
+    return result

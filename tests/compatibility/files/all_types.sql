@@ -1,0 +1,6 @@
+CREATE TABLE t AS FROM test_all_types()
+SELECT COLUMNS(*)::TEXT FROM t
+UPDATE t SET int = 5 WHERE bool
+INSERT INTO t FROM t
+restart
+SELECT COLUMNS(*)::TEXT FROM t

@@ -1,0 +1,8 @@
+ATTACH ':memory:' AS side; CREATE TABLE t AS SELECT range AS k FROM range(4); CREATE TABLE side.u (k INT PRIMARY KEY, n INT)
+MERGE INTO side.u USING t USING (k) WHEN NOT MATCHED THEN INSERT VALUES (t.k, 0)
+INSERT INTO side.u VALUES (1, 5) ON CONFLICT DO UPDATE SET n = excluded.n
+UPDATE t SET k = n FROM side.u WHERE u.k = t.k
+ALTER TABLE side.u ADD c INT; COMMENT ON TABLE side.u IS 'x'; TRUNCATE side.u; CHECKPOINT side
+error: ATTACH ':memory:' AS side
+ATTACH OR REPLACE ':memory:' AS side; DETACH DATABASE IF EXISTS nosuch
+FROM t

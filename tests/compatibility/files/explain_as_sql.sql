@@ -1,0 +1,3 @@
+CREATE TABLE t AS SELECT range AS x FROM range(10)
+ok: EXPLAIN (SQL) SELECT 1 + 1
+ok: EXPLAIN (SQL) SELECT sum(x) FROM t

@@ -1,0 +1,11 @@
+CREATE TABLE t AS SELECT range AS x FROM range(10)
+ok: EXPLAIN ANALYSE SELECT sum(x) FROM t
+ok: EXPLAIN (ANALYSE, FORMAT JSON) FROM t
+ok: EXPLAIN (FORMAT html) FROM t
+ok: EXPLAIN (FORMAT GRAPHVIZ) DELETE FROM t
+ok: EXPLAIN (FORMAT 'yaml') FROM t
+ok: EXPLAIN (ANALYZE, FORMAT mermaid) FROM t
+ok: EXPLAIN (FORMAT default) (FROM t)
+PRAGMA explain_output = 'optimized_only'
+error: EXPLAIN (FORMAT nosuch) FROM t
+error: EXPLAIN FROM nosuch

@@ -1,0 +1,7 @@
+CREATE TABLE t (a INT, twice AS (a * 2), label TEXT GENERATED ALWAYS AS ('n' || twice) VIRTUAL)
+INSERT INTO t VALUES (1), (2) RETURNING *
+error: UPDATE t SET twice = 1
+ALTER TABLE t RENAME a TO b
+FROM t WHERE twice = 4
+ALTER TABLE t DROP COLUMN label
+DESCRIBE t

@@ -1,0 +1,12 @@
+CREATE SCHEMA s; USE s; CREATE TABLE t AS SELECT 1 AS t, DATE '2024-05-06' AS d; CREATE TABLE d AS SELECT 5 AS x
+WITH t AS (SELECT t + 1 AS t FROM t) FROM t
+WITH RECURSIVE t (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t WHERE n < 3) FROM t
+FROM (WITH t AS (SELECT 9 AS z) FROM t), t
+SELECT t, extract(year FROM d), d IS DISTINCT FROM d, trim(BOTH 'a' FROM 'aba') FROM t ORDER BY t, d
+FROM (t CROSS JOIN d), LATERAL (FROM d AS e WHERE e.x > t.t) AS f, again: d
+FROM t JOIN d ON x > t, d AS e
+FROM query_table('t'), query('FROM d')
+PIVOT t ON d USING sum(t)
+TABLE d
+WITH d AS (SELECT 7 AS x) INSERT INTO d FROM d
+FROM 'd'

@@ -1,0 +1,5 @@
+CREATE TABLE t (a INT, b TEXT, PRIMARY KEY (a, b)); INSERT INTO t VALUES (1, 'x'), (2, 'x')
+BEGIN; DELETE FROM t WHERE a = 1; INSERT INTO t VALUES (1, 'x'), (3, 'x'); UPDATE t SET a = a + 10; COMMIT
+error: INSERT INTO t VALUES (NULL, 'x')
+error: UPDATE t SET a = 11
+FROM t

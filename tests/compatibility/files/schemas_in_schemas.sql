@@ -1,0 +1,4 @@
+CREATE SCHEMA a; CREATE SCHEMA a.b; CREATE TABLE a.b.t AS SELECT 1 AS x
+FROM a.b.t
+restart
+FROM a.b.t

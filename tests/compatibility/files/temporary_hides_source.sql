@@ -1,0 +1,8 @@
+CREATE TABLE t AS SELECT 1 AS x; CREATE TABLE u AS SELECT range AS x FROM range(4)
+CREATE TEMP TABLE t AS SELECT 2 AS x
+DELETE FROM u WHERE x IN (FROM t)
+UPDATE u SET x = t.x + 10 FROM t WHERE u.x = t.x + 1
+FROM u
+MERGE INTO u USING t ON u.x = t.x + 10 WHEN MATCHED THEN DELETE
+UPDATE memory.main.t SET x = (SELECT x * 7 FROM t)
+FROM u, t, memory.main.t AS lasting

@@ -1,0 +1,5 @@
+CREATE TABLE t (id INT PRIMARY KEY, mail TEXT UNIQUE, n INT DEFAULT 0); INSERT INTO t (id, mail) VALUES (1, 'a'), (2, 'b')
+INSERT INTO t VALUES (7, 'a', 5) ON CONFLICT (mail) DO UPDATE SET n = excluded.n
+INSERT OR IGNORE INTO t VALUES (8, 'b', 1), (9, 'c', 1)
+error: INSERT INTO t VALUES (10, 'c', 1) ON CONFLICT (id) DO NOTHING
+FROM t

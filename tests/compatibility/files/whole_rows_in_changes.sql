@@ -1,0 +1,7 @@
+CREATE TABLE t AS SELECT range AS k, '' AS s FROM range(4); CREATE TABLE u AS SELECT 2 AS k
+UPDATE t SET s = t::TEXT WHERE k = 1
+UPDATE t SET s = t::TEXT WHERE k IN (FROM u)
+FROM t
+UPDATE t SET s = to_json(t) WHERE k NOT IN (FROM u) AND t IS NOT NULL
+DELETE FROM t WHERE t::TEXT LIKE '%' || (FROM u) || ',%'
+FROM t

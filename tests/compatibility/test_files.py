@@ -1,0 +1,40 @@
+"""The files in the manner of DuckDB's tests run whole, but for those of which it is said here why not."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from .runner import FILES, BadFileError, first_difference
+
+NOT_WHOLE = {
+    "catalog_show_tables": "SHOW TABLES tells how tables are sharded, unless a search path is set",
+    "drop_what_a_table_needs": "a macro that a table calls can be dropped",
+    "schemas_in_schemas": "the catalog on the disk has no schemas inside of schemas",
+    "settings_checkpoint_with_own_changes": "CHECKPOINT goes on where the transaction's changes are not in its way",
+    "settings_default_collation": "rows are placed by the bytes of their keys",
+    "temporary_rolled_back": "ROLLBACK leaves the rows of temporary tables",
+    "transaction_attached": "attached databases take no part in transactions",
+}
+
+
+@pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+def test_a_file_runs_whole_unless_it_is_known_why_not(path: Path, tmp_path: Path) -> None:
+    found = first_difference(path, tmp_path)
+    if path.stem in NOT_WHOLE:
+        assert found is not None, "it runs whole by now: take it off the list"
+    else:
+        assert found is None, found
+
+
+@pytest.mark.parametrize("text", ["FROM nosuch\n", "error: SELECT 1\n"])
+def test_a_file_of_which_duckdb_does_something_else_is_no_result(tmp_path: Path, text: str) -> None:
+    (tmp_path / "bad.sql").write_text(text)
+    with pytest.raises(BadFileError):
+        first_difference(tmp_path / "bad.sql", tmp_path)
+
+
+def test_other_rows_are_a_difference(tmp_path: Path) -> None:
+    (tmp_path / "chance.sql").write_text("ok: SELECT uuid()\n# Not this one.\nSELECT\n  uuid()\n")
+    assert (first_difference(tmp_path / "chance.sql", tmp_path) or "").startswith("chance.sql:3: ")

@@ -1,0 +1,36 @@
+"""Settings that never reach DuckDB."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.session import Session
+from duckraft.engine.storage import duck
+from tests.engine.gateway.support import rows
+
+
+@pytest.mark.parametrize(
+    ("sql", "name"),
+    [
+        ("PRAGMA wal_autocheckpoint = '1KB'", "checkpoint_threshold"),
+        ("SET GLOBAL arrow_lossless_conversion = false", "arrow_lossless_conversion"),
+        ("SET debug_force_commit_failure = true", "debug_force_commit_failure"),
+        ("SET errors_as_json = false", "errors_as_json"),
+    ],
+)
+def test_one_without_effect_says_so_and_duckdb_keeps_its_value(session: Session, sql: str, name: str) -> None:
+    asked = f"SELECT current_setting('{name}')"
+    with session.database.gateway.asking() as connection:
+        before = duck.rows(connection, asked)
+        session.execute(sql)
+        assert duck.rows(connection, asked) == before
+    (notice,) = session.take_notices()
+    assert notice.message.startswith(f'"{name}" has no effect here: ')
+    assert rows(session, asked) != before
+    session.execute(f"RESET {name}")
+    assert rows(session, asked) == before
+
+
+def test_duckdb_is_not_told_to_write_a_checkpoint_when_the_program_ends(session: Session) -> None:
+    session.execute("PRAGMA enable_checkpoint_on_shutdown")
+    assert "has no effect" in session.take_notices()[0].message

@@ -1,0 +1,33 @@
+"""Temporary tables that end, or are emptied, with their transaction."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.session import Session
+from tests.engine.gateway.support import error_of, rows
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
+def test_drop(session: Session, end: str) -> None:
+    session.execute("BEGIN")
+    session.execute("CREATE TEMP TABLE t ON COMMIT DROP AS SELECT 1 AS x")
+    assert rows(session, "FROM t") == [(1,)]
+    session.execute(end)
+    assert error_of(session, "FROM t").sqlstate == "42P01"
+    session.execute("CREATE TEMP TABLE t AS SELECT 2 AS x")
+    assert rows(session, "FROM t") == [(2,)]
+
+
+def test_delete_rows_is_postgresqls(session: Session) -> None:
+    create = "CREATE TEMP TABLE t (x INTEGER) ON COMMIT DELETE ROWS"
+    assert error_of(session, create).sqlstate == "0A000"
+    session.execute("SET dialect = 'postgresql'")
+    session.execute(create)
+    for _ in range(2):
+        session.execute("BEGIN")
+        session.execute("INSERT INTO t VALUES (1)")
+        assert rows(session, "SELECT x FROM t") == [(1,)]
+        session.execute("COMMIT")
+    assert rows(session, "INSERT INTO t VALUES (2) RETURNING x") == [(2,)]
+    assert rows(session, "SELECT x FROM t") == []
