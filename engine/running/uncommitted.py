@@ -17,7 +17,14 @@ from itertools import product
 
 from ..catalog.model import Catalog
 from ..catalog.uncommitted import Key, closed_names, locked_names
-from ..errors import Error, LockTimeoutError, OperationalError, ProgrammingError, SerializationError
+from ..errors import (
+    DeadlockError,
+    Error,
+    LockTimeoutError,
+    OperationalError,
+    ProgrammingError,
+    SerializationError,
+)
 from ..gateway.connections.reach import reached, sayer
 from ..gateway.home import HOME
 from ..gateway.mentions import Mention, mentions
@@ -26,7 +33,9 @@ from ..sql.classify import StatementKind
 from ..sql.statement import Statement
 from ..sql.target import name_of_target
 from ..storage import duck, interruption
+from ..storage.rows import HANDED_IN
 from ..transactions.transaction import Transaction
+from ..transactions.transactions import CATALOG
 from ..types import Parameters
 from .context import Context
 from .switches import MovedError
@@ -61,6 +70,10 @@ def run_committed(
         check_seen(context, own.current, statement)
     try:
         result = run(context, statement, parameters)
+    except DeadlockError:
+        if own.current is None and _has_given_way(context, statement):
+            raise MovedError from None
+        raise
     except ProgrammingError:  # It may have missed what was being undone.
         if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
             raise MovedError from None
@@ -103,6 +116,20 @@ def check_seen(context: Context, transaction: Transaction, statement: Statement)
             f'a transaction that this one does not see has changed "{names[0]}", or what a change of that reaches',
             hint="Run the transaction again from its beginning.",
         )
+
+
+def _has_given_way(context: Context, statement: Statement) -> bool:
+    """Whether a change without BEGIN was undone only since it held the catalog, and can run once more.
+
+    It has waited for rows of a transaction, which then came to a definition and waited for all who write.
+    """
+    if statement.kind not in _CHANGES or HANDED_IN in statement.written:
+        return False
+    last = context.connections.transactions.shared.locks.deadlocks()
+    return any(
+        one.at >= context.execution.started_at and CATALOG in (wait.resource for wait in one.waits)
+        for one in last
+    )
 
 
 def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, InternalError
-from ...storage import duck, interruption
+from ...storage import interruption
 from ...storage.operations import Operation
 from ...threads import start_thread
 from ...transactions.locks import Mode, Resource
@@ -51,8 +51,6 @@ class Defining:
         self._levels: list[_Written] = []
         self.transaction: Transaction | None = None
         """The one that has changed definitions, until they are kept or undone."""
-        self.made_elsewhere: list[str] = []
-        """What drops the things that the open transaction has made beside the database: temporary or attached."""
         self.admitted_version = 0
         """That of the catalog by which the running statement was found to use nothing that is uncommitted."""
 
@@ -178,12 +176,6 @@ class Defining:
             for number, writer in writers.items():
                 for operation in written.operations[number][: savepoint.marks[number]]:
                     writer.record(operation)
-
-    def drop_made_elsewhere(self, connection: duck.Connection, kept: int = 0) -> None:
-        """Drop these things, but for the first few. connection: the session's to the gateway."""
-        while len(self.made_elsewhere) > kept:
-            with suppress(Error):  # What was renamed, or cannot go, stays.
-                duck.clean_up(connection, self.made_elsewhere.pop())
 
     @contextmanager
     def committing(self, transaction: Transaction) -> Iterator[None]:

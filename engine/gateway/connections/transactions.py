@@ -37,6 +37,7 @@ from ..recording import note_phases
 from .defining import Defining
 from .held_rows import HeldRows
 from .key_checking import KeyChecking
+from .made_beside import MadeBeside
 from .preparing import Preparing
 from .savepoints import Savepoint, Savepoints
 from .snapshots import SessionSnapshots
@@ -81,6 +82,7 @@ class SessionTransactions:
         self.keys = KeyChecking(self)
         self.held = HeldRows(self)
         self.preparing = Preparing(self)
+        self.made_beside = MadeBeside()
         self.definitions = Defining(self, self._savepoints, before_commit)
         self.check_layout: Callable[[], None] = lambda: None
         """Raises if the statement that runs was planned for rows that have moved since."""
@@ -270,7 +272,7 @@ class SessionTransactions:
         transaction = self._open()
         self.held.bring()
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
-        level, made = self.definitions.level, len(self.definitions.made_elsewhere)
+        level, made = self.definitions.level, len(self.made_beside)
         self._savepoints.add(Savepoint(name, marks, level, made, self.keys.state()))
 
     def release_savepoint(self, name: str) -> None:
@@ -291,7 +293,7 @@ class SessionTransactions:
         self.snapshots.let_go(keeps_changes=False)
         self.snapshots.end_reading()
         self.definitions.go_back(transaction, savepoint)
-        self.definitions.drop_made_elsewhere(self._connections.gateway, savepoint.made_elsewhere)
+        self.made_beside.drop(self._connections.gateway, savepoint.made_beside)
         for writer in transaction.writers.values():
             writer.forget_since(savepoint.marks.get(writer.number, 0))
             writer.base = None  # It begins anew.
@@ -481,5 +483,5 @@ class SessionTransactions:
         self.held.forget()
         self.snapshots.release(verb)
         if verb == "ROLLBACK":
-            self.definitions.drop_made_elsewhere(self._connections.gateway)
-        self.definitions.made_elsewhere.clear()
+            self.made_beside.drop(self._connections.gateway)
+        self.made_beside.clear()

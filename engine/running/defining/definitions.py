@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from ...errors import Notice
+from ...gateway.connections.made_beside import KINDS
 from ...results.result import Result
-from ...sql.bodies import definition_kind
 from ...sql.classify import StatementKind
-from ...sql.names import folded
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...system_tables.filling import fill_system_tables
-from ...types import Parameters, quote_identifier
+from ...types import Parameters
 from ..changing.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
 from ..context import Context
 from ..reading.own_rows import seeing_own
@@ -22,8 +22,10 @@ from ..reading.row_numbers import created_with_rowids
 _MAKING = frozenset(
     {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
 )
+_OUR_OWN = ("duckraft_", "__duckraft_")
+"""How the names of tables begin that a statement makes for itself, and drops."""
 _STAYS = Notice(
-    "ROLLBACK does not undo this: temporary tables and attached databases are no part of the transaction",
+    "ROLLBACK does not undo this: attached databases are no part of the transaction",
     sqlstate="01000",
     severity="WARNING",
 )
@@ -52,19 +54,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
             )
             return ddl.run(context.gateway, context.connections, worded, parameters)
 
-    if is_beside:
-        dropping = _dropping(context, statement)
-        result = (
-            seeing_own(context, statement.text, run)
-            if statement.kind is StatementKind.CREATE_TABLE
-            else run()
-        )
-        if dropping:
-            context.connections.transactions.definitions.made_elsewhere.append(dropping)
-        elif not statement.if_exists and not is_own:
-            context.notices.append(_STAYS)
-    else:
-        result = run()
+    result = _run_beside(context, statement, run) if is_beside else run()
     context.binder.forget_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
@@ -83,18 +73,20 @@ def _is_beside(context: Context, statement: Statement) -> bool:
     )
 
 
-def _dropping(context: Context, statement: Statement) -> str:
-    """What drops the thing that such a statement is about to make; empty if it makes none, or may not be the first."""
-    name, kind = name_of_target(statement.text), statement.object_kind
-    if not name or statement.kind not in _MAKING:
-        return ""
-    is_listed = statement.is_temporary and kind in ("TABLE", "VIEW")
-    if (statement.or_replace or statement.if_exists) and (
-        not is_listed or folded(name[-1]) in context.temporaries
-    ):
-        return ""
-    name = ("temp", "main", name[-1]) if statement.is_temporary else name
-    return f"DROP {definition_kind(statement.text, kind)} IF EXISTS {'.'.join(map(quote_identifier, name))}"
+def _run_beside(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
+    """Run such a statement inside a transaction, whose ROLLBACK drops what it makes, and undoes nothing else."""
+    connections, name = context.connections, (name_of_target(statement.text) or ("",))[-1]
+    if statement.kind is StatementKind.CREATE_TABLE:
+        run = partial(seeing_own, context, statement.text, run)
+    if name.startswith(_OUR_OWN):
+        return run()
+    if statement.kind in _MAKING and statement.object_kind in KINDS:
+        with connections.transactions.made_beside.making(connections.gateway, statement.object_kind, name):
+            return run()
+    result = run()
+    if not statement.is_temporary and not is_about_temporary(context, statement.text):
+        context.notices.append(_STAYS)
+    return result
 
 
 @contextmanager

@@ -167,3 +167,14 @@ def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
             run(defining.session, "ROLLBACK")
             writer.rows()
     assert rows(other, TOTAL) == [(10,)]
+
+
+def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
+    database: Database, session: Session, other: Session
+) -> None:
+    run(session, "BEGIN", "UPDATE t SET v = 0")
+    with Beside(database, "UPDATE t SET v = v + 1") as writer:
+        until(lambda: is_waiting(database))
+        run(session, "ALTER TABLE t ADD w INTEGER", "COMMIT")
+        writer.rows()
+    assert rows(other, TOTAL) == [(3,)]

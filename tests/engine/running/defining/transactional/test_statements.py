@@ -202,7 +202,9 @@ def test_what_it_has_made_beside_the_database_goes_with_it(session: Session, lev
         "ROLLBACK TO s",
     )
     assert (rows(session, listed), rows(session, "SELECT count(*) FROM side.b")) == ([("a",), ("b",)], [(3,)])
-    run(session, "CREATE TEMP MACRO d() AS TABLE FROM a", "ALTER TABLE a ADD y INTEGER")
+    run(session, "CREATE TEMP TABLE c (y INTEGER)", "ALTER TABLE c RENAME TO d", "ALTER TABLE a RENAME TO c")
+    run(session, "ALTER TABLE side.b ADD y INTEGER", "CREATE TABLE side.e (x INTEGER)")
     assert [notice.sqlstate for notice in session.take_notices()] == ["01000"]
-    run(session, "ROLLBACK", "CREATE TEMP MACRO d() AS TABLE FROM a")
-    assert rows(session, listed) == [("a",)]
+    session.database.gateway.instance.execute("CREATE OR REPLACE TABLE side.e AS SELECT 'of another'")
+    run(session, "ROLLBACK")
+    assert rows(session, listed) == [("c",), ("e",)]
