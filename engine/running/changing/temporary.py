@@ -19,6 +19,7 @@ from ...sql.classify import StatementKind
 from ...sql.lexer import Kind, significant
 from ...sql.locking import parse_row_locks
 from ...sql.names import folded, object_name
+from ...sql.references import Sort, references
 from ...sql.several import one_by_one
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
@@ -78,6 +79,19 @@ def hides(context: Context, sql: str) -> bool:
         for lexeme in significant(sql)
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
     )
+
+
+def spelled_out(context: Context, statement: Statement) -> Statement | None:
+    """An UPDATE, DELETE or MERGE of a table of the database, with the temporary ones that it reads named in full: no
+    shard takes them for its own then. None for every other statement."""
+    sql = statement.text
+    if statement.kind not in _CHANGES & _ANALYSED or is_about_temporary(context, sql):
+        return None
+    for one in sorted(references(significant(sql)).names, key=lambda one: -one.start):
+        is_open = [part.lower() for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
+        if one.sort is Sort.RELATION and is_open and folded(one.name[-1]) in context.temporaries:
+            sql = f"{sql[: one.start]}temp.main.{quote_identifier(one.name[-1])}{sql[one.end :]}"
+    return statement.in_words(sql)
 
 
 def check_names_no_temporary(context: Context, statement: Statement) -> None:
