@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from ...catalog.model import Catalog, Definition
-from ...errors import OperationalError, ProgrammingError
+from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
 from ...gateway.fixed_names import KnownNames, fixed, mentioning
 from ...gateway.gateway import Gateway
@@ -41,6 +41,11 @@ def create_definition(
             f'Existing object "{name[-1]}" is a table, not a view',
             sqlstate="42809",
             hint="DROP TABLE it first.",
+        )
+    if kind == "SCHEMA" and gateway.directory is not None and _is_nested(gateway, name):
+        raise NotSupportedError(
+            "a schema inside of another is not supported: the catalog on the disk could not keep what is in it",
+            hint=f"Call it {quote_identifier('_'.join(name[-2:]))}.",
         )
     if statement.is_temporary or is_elsewhere(gateway, kind, name):
         duck.execute(connections.gateway, sql, parameters)
@@ -161,6 +166,12 @@ def _type_text(connection: duck.Connection, schema: str, name: str) -> str:
 def _place(gateway: Gateway, kind: str, name: tuple[str, ...]) -> tuple[str, str]:
     """(schema, name) under which the catalog keeps it; schemas are kept as if they were in main."""
     return ("main", name[-1]) if kind == "SCHEMA" else gateway.schema_and_name(name)
+
+
+def _is_nested(gateway: Gateway, name: tuple[str, ...]) -> bool:
+    """Whether the name of a schema begins with that of a schema of this database."""
+    parts = name[1:] if name[0].lower() == HOME and len(name) > 1 else name
+    return len(parts) > 1 and gateway.has_schema(parts[0])
 
 
 def is_elsewhere(gateway: Gateway, kind: str, name: tuple[str, ...]) -> bool:
