@@ -16,16 +16,17 @@ from .target import name_of_target
 
 CHANGES = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
 _QUERIES = ("SELECT", "FROM", "VALUES")
+_BEFORE_RELATIONS = frozenset({"FROM", "JOIN", "USING", "TABLE", "PIVOT", "UNPIVOT", ",", "("})
 _WITH = re.compile(r"\bWITH\b", re.IGNORECASE)
 _CHANGE = re.compile(r"\b(?:INSERT|UPDATE|DELETE|TRUNCATE)\b", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeWithin:
-    """A common table expression that is a change.
+class CommonTable:
+    """A common table expression.
 
-    start, end: the span of the change, without its parentheses. before: the common table expressions that it sees, as
-    they stand behind WITH. is_at_top: whether it belongs to the statement itself, and not to one inside of it.
+    start, end: the span of its change or query, without its parentheses. before: the common table expressions that it
+    sees, as they stand behind WITH. is_at_top: whether it belongs to the statement itself, not to one inside of it.
     """
 
     start: int
@@ -34,8 +35,8 @@ class ChangeWithin:
     is_at_top: bool
 
 
-def changes_within(text: str) -> list[ChangeWithin]:
-    """Those of a statement, in order."""
+def changes_within(text: str) -> list[CommonTable]:
+    """Those of a statement that are changes, in order."""
     first = _WITH.search(text)
     if first is None or not _CHANGE.search(text, first.end()):
         return []
@@ -53,8 +54,38 @@ def changes_within(text: str) -> list[ChangeWithin]:
         if head is not None:
             commas = [at for at in range(head, opening) if _is_between(reader, at, head)]
             before = reader.piece(head + 1, commas[-1]) if commas else None
-            found.append(ChangeWithin(start, end, before.text if before else "", _is_at_top(reader, head)))
+            found.append(CommonTable(start, end, before.text if before else "", _is_at_top(reader, head)))
     return found
+
+
+def shared_before(text: str, change: CommonTable) -> list[CommonTable]:
+    """The queries before a change in its WITH that DuckDB computes once, at their place: those that say MATERIALIZED,
+    or are read several times. Others are computed where they are read."""
+    reader = Reader(text)
+    opening = next(at for at, lexeme in enumerate(reader.lexemes) if lexeme.end == change.start)
+    head = _with_of(reader, opening) or 0
+    found = []
+    for first, end in reader.listed(head + 1, opening)[:-1]:
+        body = next(at for at in range(end - 2, first, -1) if reader.depths[at] == reader.depths[head])
+        if reader.word(body - 1) == "MATERIALIZED":
+            is_shared = reader.word(body - 2) != "NOT"
+        else:
+            is_shared = _readers(reader, reader.lexemes[first].identifier, end) > 1
+        if is_shared:
+            before = reader.piece(head + 1, first - 1)
+            start, stop = reader.lexemes[body].end, reader.lexemes[end - 1].start
+            found.append(CommonTable(start, stop, before.text if before else "", is_at_top=True))
+    return found
+
+
+def _readers(reader: Reader, name: str, start: int) -> int:
+    """How often a name stands as that of a relation, from an index on; rather too often."""
+    return sum(
+        reader.lexemes[at].identifier.lower() == name.lower()
+        and reader.symbol(at + 1) != "."
+        and (reader.word(at - 1) or reader.symbol(at - 1)) in _BEFORE_RELATIONS
+        for at in range(start, reader.end)
+    )
 
 
 def with_common(expressions: str, statement: str) -> str:

@@ -21,13 +21,14 @@ from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.parameters import check_parameters, parameters_in
 from ...sql.statement import Statement
-from ...sql.within import changes_within, with_common
+from ...sql.within import changes_within, shared_before, with_common
 from ...storage import duck
 from ...storage.returning import WantsExact, run_returning
 from ...types import Parameters
 from ..context import Context
 from ..permitting.triggers import check_may_fire
 from ..reading.own_rows import changing_own
+from ..reading.row_numbers import with_rowids
 from .copying import as_insert
 from .events import Event, events_of
 from .row_triggers import for_all_rows
@@ -110,12 +111,29 @@ class _Steps:
                 "WITH clause containing a data-modifying statement must be at the top level",
                 hint="Begin the statement with that WITH.",
             )
+        computed: set[str] = set()
         while found := changes_within(text):
-            first = found[0]
-            sql = with_common(first.before, text[first.start : first.end])
-            given = self._given(Statement(sql), parameters_in(sql, parameters))
-            text = f"{text[: first.start]}SELECT * FROM {given}{text[first.end :]}"
+            shared = [
+                one for one in shared_before(text, found[0]) if text[one.start : one.end] not in computed
+            ]
+            first = (shared or found)[0]
+            body = text[first.start : first.end]
+            if shared:
+                given = self._computed(with_common(first.before, f"SELECT * FROM ({body}\n)"), parameters)
+            else:
+                sql = with_common(first.before, body)
+                given = self._given(Statement(sql), parameters_in(sql, parameters))
+            query = f"SELECT * FROM {given}"
+            computed.add(query)
+            text = text[: first.start] + query + text[first.end :]
         return text
+
+    def _computed(self, query: str, parameters: Parameters) -> str:
+        """A table with the rows of a query, as the transaction sees them now."""
+        context, used = self.context, parameters_in(query, parameters)
+        rows = passed_table(context, self.stack, f"FROM ({with_rowids(context, query)}) LIMIT 0", used)
+        self.step(context, Statement(f"INSERT INTO {rows} {query}"), used).close()
+        return rows
 
     def _given(self, statement: Statement, parameters: Parameters) -> str:
         """Run a change: a table with the rows of its RETURNING or, without one, with how many it has changed."""

@@ -78,8 +78,12 @@ class DefinitionMaker(Maker):
     def _within(self, table: str) -> str:
         other = self.random.choice(sorted(self.tables))
         first = f"WITH one AS ({self._change(table, is_plain=True)} RETURNING id, a, b)"
+        chosen = f"WITH chosen AS{self.random.choice(('', ' MATERIALIZED'))} (FROM {table} WHERE {self._condition()})"
+        gone = f"gone AS (DELETE FROM {table} WHERE id IN (SELECT id FROM chosen))"
         return self.random.choice(
             (
+                f"{chosen}, {gone} SELECT * FROM chosen",
+                f"{chosen}, {gone} INSERT INTO {other} (id, a, b) SELECT id + 100, a, b FROM chosen",
                 f"{first} SELECT *, (SELECT count(*) FROM {table}) FROM one",
                 f"{first} INSERT INTO {other} (id, a, b) SELECT id + 100, a, b FROM one",
                 f"{first}, two AS (DELETE FROM {other} WHERE a IN (SELECT a FROM one)) SELECT * FROM two",

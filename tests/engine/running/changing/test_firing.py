@@ -244,6 +244,18 @@ def test_changes_in_a_with_run_in_order_whether_they_are_read_or_not(session: Se
     assert rows(session, LOG) == [("gone", 0, 0), ("gone", 1, 10)]
 
 
+def test_a_query_that_several_read_is_computed_once_and_at_its_place(session: Session) -> None:
+    run(session, "INSERT INTO t SELECT range, range FROM range(6)", "CREATE SEQUENCE s")
+    session.execute(
+        "WITH chosen (k, w) AS (FROM t WHERE id < ?), gone AS (DELETE FROM t WHERE id IN (SELECT k FROM chosen))"
+        " INSERT INTO log SELECT 'moved', * FROM chosen",
+        [2],
+    )
+    assert rows(session, LOG) == [("moved", 0, 0), ("moved", 1, 1)]
+    drawn = "WITH x AS (SELECT nextval('s') AS n), new AS (INSERT INTO t SELECT n, 0 FROM x RETURNING id) FROM x, new"
+    assert rows(session, drawn) == [(1, 1)]
+
+
 def test_a_table_is_made_of_what_a_change_returns(session: Session) -> None:
     run(session, "INSERT INTO t VALUES (1, 1), (2, 2)")
     run(session, "CREATE TABLE old AS WITH gone AS (DELETE FROM t WHERE id = 1 RETURNING *) FROM gone")

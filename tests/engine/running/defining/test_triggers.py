@@ -20,6 +20,7 @@ SETUP = (
     "CREATE TABLE s.log (id INTEGER, v INTEGER)",
     "CREATE VIEW one AS SELECT 1 AS v",
     "CREATE SEQUENCE numbers",
+    "CREATE SEQUENCE s.numbers",
     "CREATE MACRO twice(x) AS 2 * x",
     "CREATE TRIGGER g AFTER UPDATE OF v ON t INSERT INTO s.log SELECT nextval('numbers'), twice(v) /* / */ FROM one",
 )
