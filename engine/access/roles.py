@@ -28,6 +28,13 @@ Object = tuple[str, str, str]
 THE_DATABASE: Object = ("DATABASE", "", "")
 """In a database that CREATE DATABASE has made, what its owner owns."""
 
+NEW_TABLES, NEW_SEQUENCES = "NEW TABLES", "NEW SEQUENCES"
+"""The kinds under which default privileges are kept: as grants on (kind, schema, maker), which stands for all that this
+role will make there. An empty schema is any."""
+
+NO_USER = "duckraft"
+"""The maker of what is made without a user; no role can have this name."""
+
 
 @dataclass(frozen=True, slots=True)
 class Role:
@@ -153,20 +160,20 @@ class Access:
             for other in self.roles.values()
             if other.name != role.name
         }
-        grants = {
-            target: {one: rights for one, rights in granted.items() if one != role.name}
-            for target, granted in self.grants.items()
-        }
-        return replace(self, roles=roles, grants=_filled(grants))
+        return self.with_roles_of(replace(self, roles=roles))
 
     def with_roles_of(self, other: Access) -> Access:
         """With the roles of another. Grants and owners follow a role that has a new name there, and go with one."""
         now = {role.identity: role.name for role in other.roles.values()}
         names = {role.name: now[role.identity] for role in self.roles.values() if role.identity in now}
         names[PUBLIC] = PUBLIC
+        makers = {**names, NO_USER: NO_USER}
         grants = {
-            target: {names[one]: rights for one, rights in granted.items() if one in names}
-            for target, granted in self.grants.items()
+            (kind, schema, makers[name] if _is_default(kind) else name): {
+                names[one]: rights for one, rights in granted.items() if one in names
+            }
+            for (kind, schema, name), granted in self.grants.items()
+            if name in makers or not _is_default(kind)
         }
         owners = {target: names[owner] for target, owner in self.owners.items() if owner in names}
         return Access(other.roles, _filled(grants), owners, other.made)
@@ -208,9 +215,18 @@ class Access:
             changed = changed if target in changed.owners else changed.with_owner(target, name)
         return changed
 
+    def with_defaults(self, target: Object, kind: str, maker: str) -> Access:
+        """With what a maker's default privileges of a kind, such as NEW_TABLES, grant on an object that is new."""
+        changed = self
+        for schema in ("", target[1]):
+            for name, rights in self.grants.get((kind, schema, maker.lower()), {}).items():
+                changed = changed.with_grant(target, name, rights)
+        return changed
+
     def without_objects(self, gone: Iterable[Object]) -> Access:
         """Without the owners of objects that are no more, and the grants on them."""
         left = set(gone)
+        left |= {one for one in self.grants if _is_default(one[0]) and ("SCHEMA", "main", one[1]) in left}
         return replace(
             self,
             grants={target: granted for target, granted in self.grants.items() if target not in left},
@@ -225,8 +241,17 @@ class Access:
             owners={new if target == old else target: owner for target, owner in self.owners.items()},
         )
 
+    def check_grantees(self, names: Iterable[str]) -> None:
+        """Raise ProgrammingError (42704) for one that is neither a role nor PUBLIC."""
+        for name in names:
+            self._grantee(name)
+
     def _grantee(self, name: str) -> str:
         return PUBLIC if name.lower() == PUBLIC else self.role(name).name
+
+
+def _is_default(kind: str) -> bool:
+    return kind in (NEW_TABLES, NEW_SEQUENCES)
 
 
 def _filled(

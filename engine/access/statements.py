@@ -5,7 +5,9 @@
     ALTER USER|ROLE name [WITH] the same, or RENAME TO name
     ALTER USER|ROLE name SET setting TO|= value|DEFAULT, or RESET setting|ALL
     DROP USER|ROLE [IF EXISTS] name, …
-    GRANT|REVOKE right, … ON [TABLE] name, … | ALL TABLES IN SCHEMA name TO|FROM role|PUBLIC, …
+    GRANT|REVOKE right, … ON [TABLE] name, … | ALL TABLES|SEQUENCES IN SCHEMA name TO|FROM role|PUBLIC, …
+    GRANT USAGE ON SCHEMA name TO role, …; GRANT CONNECT ON DATABASE name TO role, …
+    ALTER DEFAULT PRIVILEGES [FOR ROLE role, …] [IN SCHEMA name, …] GRANT|REVOKE right, … ON TABLES|SEQUENCES TO|FROM …
     GRANT|REVOKE right, … ON SYSTEM TO|FROM role, …
     GRANT|REVOKE role, … TO|FROM role, …
     ALTER TABLE|VIEW|SEQUENCE|… name OWNER TO role
@@ -20,10 +22,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from ..errors import ProgrammingError
+from ..errors import NotSupportedError, ProgrammingError
 from ..sql.lexer import Kind
 from ..sql.words import Words
 from .rights import Right, TableRight
+from .roles import NEW_SEQUENCES, NEW_TABLES
 
 _ROLE_USAGE = (
     "CREATE USER name [PASSWORD 'text'] [[NO]LOGIN] [[NO]SUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
@@ -33,6 +36,19 @@ _GRANT_USAGE = (
     f"GRANT {' | '.join(TableRight)} | ALL ON [TABLE] name TO role; GRANT {' | '.join(Right)} | ALL ON SYSTEM TO role;"
     " GRANT role TO role; REVOKE … FROM role."
 )
+DEFAULT_USAGE = (
+    "ALTER DEFAULT PRIVILEGES [FOR ROLE role [, …]] [IN SCHEMA schema [, …]] {GRANT | REVOKE} right [, …]"
+    " ON {TABLES | SEQUENCES} {TO | FROM} role [, …]"
+)
+_OF_ALL = {
+    "SCHEMA": ("USAGE",),
+    "SCHEMAS": ("USAGE",),
+    "DATABASE": ("CONNECT", "TEMP", "TEMPORARY"),
+    "FUNCTIONS": ("EXECUTE", "ALL", "ALL PRIVILEGES"),
+    "ROUTINES": ("EXECUTE", "ALL", "ALL PRIVILEGES"),
+    "TYPES": ("USAGE", "ALL", "ALL PRIVILEGES"),
+}
+"""What PostgreSQL grants on such things, and every role may do here."""
 _ROLE_WORDS = ("USER", "ROLE", "GROUP")
 _SWITCHES: dict[str, tuple[str, bool]] = {
     "LOGIN": ("login", True),
@@ -88,6 +104,26 @@ class GrantOnTables:
     tables: tuple[tuple[str, ...], ...] | None
     schema: str
     roles: tuple[str, ...]
+    only_sequences: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class GrantOnNew:
+    """Default privileges. kind: NEW_TABLES or NEW_SEQUENCES. makers: none for who says it. schemas: none for all."""
+
+    gives: bool
+    rights: tuple[TableRight, ...]
+    kind: str
+    roles: tuple[str, ...]
+    makers: tuple[str, ...]
+    schemas: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class GrantOfAll:
+    """A GRANT of what all roles have, such as USAGE of a schema."""
+
+    roles: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +154,16 @@ class ChangeOwner:
 
 
 AccessStatement = (
-    CreateRole | AlterRole | SetForRole | DropRoles | GrantOnTables | GrantOnSystem | GrantRoles | ChangeOwner
+    CreateRole
+    | AlterRole
+    | SetForRole
+    | DropRoles
+    | GrantOnTables
+    | GrantOnSystem
+    | GrantRoles
+    | ChangeOwner
+    | GrantOnNew
+    | GrantOfAll
 )
 
 
@@ -129,6 +174,9 @@ def parse_access(text: str) -> AccessStatement:
     if verb in ("GRANT", "REVOKE"):
         words.usage = _GRANT_USAGE
         statement: AccessStatement = _grant(words, verb == "GRANT")
+    elif verb == "ALTER" and words.take("DEFAULT", "PRIVILEGES"):
+        words.usage = DEFAULT_USAGE
+        statement = _defaults(words)
     elif verb == "ALTER" and words.take_one(*_ROLE_WORDS) is None:
         statement = _change_owner(words)
     else:
@@ -236,28 +284,76 @@ def _time(words: Words) -> datetime | None:
     return found if found.tzinfo is not None else found.replace(tzinfo=UTC)
 
 
-def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRoles:
-    named: list[str] = []
-    while True:
-        named.append(words.name())
-        # Some rights have two words.
-        while words.next is not None and words.next.upper in ("USERS", "FILES", "EXTENSIONS", "PRIVILEGES"):
-            named[-1] += f" {words.name()}"
-        if not words.take(","):
-            break
+def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRoles | GrantOfAll:
+    named = _granted(words)
     if not words.take("ON"):
         groups = tuple(named)
         return GrantRoles(gives, groups, _receivers(words, gives))
     if words.take("SYSTEM"):
         return GrantOnSystem(gives, _system_rights(named), _receivers(words, gives))
-    rights = _table_rights(named)
     if words.take("ALL", "TABLES", "IN", "SCHEMA"):
-        return GrantOnTables(gives, rights, None, words.name(), _receivers(words, gives))
-    words.take_one("TABLE", "SEQUENCE")
+        return GrantOnTables(gives, _table_rights(named), None, words.name(), _receivers(words, gives))
+    if words.take("ALL", "SEQUENCES", "IN", "SCHEMA"):
+        rights, schema = _sequence_rights(named), words.name()
+        return GrantOnTables(gives, rights, None, schema, _receivers(words, gives), only_sequences=True)
+    behind = [lexeme.upper or lexeme.text for lexeme in words.lexemes[words.index + 1 : words.index + 2]]
+    is_table = behind in (["TO"], ["FROM"], [","], ["."])  # One may be called `schema`.
+    if not is_table and (kind := words.take_one("SCHEMA", "DATABASE")):
+        _names(words)
+        return _of_all(words, named, kind, gives)
+    is_sequence = words.take_one("TABLE", "SEQUENCE") == "SEQUENCE"
+    rights = _sequence_rights(named) if is_sequence else _table_rights(named)
     tables = [words.qualified_name()]
     while words.take(","):
         tables.append(words.qualified_name())
     return GrantOnTables(gives, rights, tuple(tables), "", _receivers(words, gives))
+
+
+def _granted(words: Words) -> list[str]:
+    """The rights or roles behind GRANT or REVOKE."""
+    named: list[str] = []
+    while not named or words.take(","):
+        named.append(words.name())
+        # Some rights have two words.
+        while words.next is not None and words.next.upper in ("USERS", "FILES", "EXTENSIONS", "PRIVILEGES"):
+            named[-1] += f" {words.name()}"
+    return named
+
+
+def _defaults(words: Words) -> GrantOnNew | GrantOfAll:
+    makers: tuple[str, ...] = ()
+    schemas: tuple[str, ...] = ()
+    while not (verb := words.take_one("GRANT", "REVOKE")):
+        if words.take("FOR", "ROLE") or words.take("FOR", "USER"):
+            makers += _names(words)
+        else:
+            words.expect("IN", "SCHEMA")
+            schemas += _names(words)
+    gives, named = verb == "GRANT", _granted(words)
+    words.expect("ON")
+    if kind := words.take_one("SCHEMAS", "FUNCTIONS", "ROUTINES", "TYPES"):
+        return _of_all(words, named, kind, gives)
+    if words.take("SEQUENCES"):
+        return GrantOnNew(
+            gives, _sequence_rights(named), NEW_SEQUENCES, _receivers(words, gives), makers, schemas
+        )
+    words.expect("TABLES")
+    return GrantOnNew(gives, _table_rights(named), NEW_TABLES, _receivers(words, gives), makers, schemas)
+
+
+def _of_all(words: Words, named: list[str], kind: str, gives: bool) -> GrantOfAll:
+    """Raises NotSupportedError unless it gives what all have."""
+    if not gives or any(name.upper() not in _OF_ALL[kind] for name in named):
+        raise NotSupportedError(
+            f"{'GRANT' if gives else 'REVOKE'} {', '.join(named).upper()} ON {kind} is not supported",
+            hint=f"All roles have {_OF_ALL[kind][0]}. GRANT DEFINE ON SYSTEM lets one create.",
+        )
+    return GrantOfAll(_receivers(words, gives))
+
+
+def _sequence_rights(named: list[str]) -> tuple[TableRight, ...]:
+    """To draw from one takes UPDATE here."""
+    return _table_rights(["UPDATE" if name.upper() == "USAGE" else name for name in named])
 
 
 def _system_rights(named: list[str]) -> tuple[Right, ...]:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from ..catalog import model
 from ..catalog.model import Table
 from ..errors import Error
+from ..gateway.gateway import Gateway
 from ..results.result import Result
 from ..sql.several import restarts_identity
 from ..sql.statement import Statement
@@ -22,7 +24,6 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
     if not restarts_identity(statement.text):
         return changes.change(context, statement, parameters)
     from .changing.dml import truncated_tables  # Late: it needs the planner.
-    from .defining.sequences import drawn_by
 
     gateway = context.gateway
     tables = truncated_tables(gateway, statement.text)
@@ -32,7 +33,7 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
             _restart_identity(context, tables)
         return result
     with gateway.write_lock:
-        sequences = drawn_by(gateway, tables)
+        sequences = _restarted(gateway, tables)
     if sequences:  # First: rows that a transaction has deleted before a definition would have to be copied.
         with changing_definitions(
             context, Statement(f"ALTER SEQUENCE {quote_identifier(sequences[0].name)} RESTART")
@@ -44,8 +45,15 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
 def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
     """Have the sequences begin anew from which these tables draw. The caller holds the write lock."""
     from .defining.sequence_options import change_options
-    from .defining.sequences import drawn_by
 
     gateway = context.gateway
-    for sequence in drawn_by(gateway, tables):
+    for sequence in _restarted(gateway, tables):
         change_options(gateway, context.connections, sequence, Words("RESTART", ""))
+
+
+def _restarted(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:
+    """Those from which the tables draw, but for one that another table owns: that has rows with its values."""
+    from .defining.sequences import drawn_by
+
+    owners = {None, *(table.key for table in tables)}
+    return [sequence for sequence in drawn_by(gateway, tables) if sequence.owner in owners]

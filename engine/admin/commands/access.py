@@ -6,6 +6,7 @@ Leaves to others: reading and doing them (`access/statements.py`, `running/defin
 from __future__ import annotations
 
 from ...access.rights import Right, TableRight
+from ...access.statements import DEFAULT_USAGE
 from ..command import Command
 
 _GROUP = "Users and rights"
@@ -93,6 +94,15 @@ COMMANDS = (
         _GROUP,
         prepares=("CREATE USER ada", "GRANT ALL ON orders TO ada"),
         name="REVOKE",
+    ),
+    Command(
+        DEFAULT_USAGE,
+        "Have rights granted on the tables, views or sequences that a role makes from now on: whoever says it,"
+        " unless `FOR ROLE` names one of which it is a member.",
+        "ALTER DEFAULT PRIVILEGES IN SCHEMA main GRANT SELECT ON TABLES TO ada",
+        _GROUP,
+        prepares=("CREATE USER ada",),
+        name="ALTER DEFAULT PRIVILEGES",
     ),
     Command(
         "ALTER TABLE table OWNER TO role",

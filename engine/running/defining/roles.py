@@ -8,17 +8,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from itertools import product
 from typing import Any
 
 from ...access.login import check_exposure
 from ...access.rights import Right
-from ...access.roles import RELATION, Access, Object, Role
+from ...access.roles import NO_USER, RELATION, Access, Object, Role
 from ...access.statements import (
     AccessStatement,
     AlterRole,
     ChangeOwner,
     CreateRole,
     DropRoles,
+    GrantOfAll,
+    GrantOnNew,
     GrantOnSystem,
     GrantOnTables,
     GrantRoles,
@@ -59,7 +62,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
         )
     change = parse_access(statement.text)
     in_transaction = context.connections.transactions.explicit is not None
-    is_of_objects = isinstance(change, GrantOnTables | ChangeOwner)
+    is_of_objects = isinstance(change, GrantOnTables | GrantOnNew | GrantOfAll | ChangeOwner)
     if in_transaction and not is_of_objects:
         raise NotSupportedError(
             "roles and their rights on the system cannot be changed inside a transaction",
@@ -97,6 +100,8 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     verb = significant(statement.text)[0].upper
     if isinstance(change, ChangeOwner):
         return Result((), f"ALTER {change.kind}")
+    if verb == "ALTER" and isinstance(change, GrantOnNew | GrantOfAll):
+        return Result((), "ALTER DEFAULT PRIVILEGES")
     return Result((), verb if verb in ("GRANT", "REVOKE") else f"{verb} ROLE")
 
 
@@ -172,6 +177,11 @@ class _Change:
                 return self._grant_roles(statement)
             case GrantOnTables():
                 return self._grant_tables(context, statement)
+            case GrantOnNew():
+                return self._grant_new(statement, context.client.user or NO_USER)
+            case GrantOfAll():
+                self.access.check_grantees(statement.roles)
+                return self.access
             case ChangeOwner():
                 return self._change_owner(context, statement)
 
@@ -228,12 +238,7 @@ class _Change:
             )
             for other in self.access.roles.values()
         }
-        grants = {
-            target: {named(one): rights for one, rights in granted.items()}
-            for target, granted in self.access.grants.items()
-        }
-        owners = {target: named(owner) for target, owner in self.access.owners.items()}
-        return replace(self.access, roles=roles, grants=grants, owners=owners)
+        return self.access.with_roles_of(replace(self.access, roles=roles))
 
     def _drop(self, statement: DropRoles, user: str) -> Access:
         self._check_manages()
@@ -290,10 +295,36 @@ class _Change:
                 changed = step(target, name, statement.rights)
         return changed
 
+    def _grant_new(self, statement: GrantOnNew, user: str) -> Access:
+        makers = [self.access.role(name).name for name in statement.makers] or [user.lower()]
+        for maker in makers:
+            if (
+                self.who is not None
+                and self.access.has_users
+                and maker not in self.access.acting_as(self.who)
+            ):
+                raise _denied(f'must be member of role "{maker}"')
+        schemas = [self._schema(name) for name in statement.schemas] or [""]
+        changed = self.access
+        for schema, maker, name in product(schemas, makers, statement.roles):
+            step = changed.with_grant if statement.gives else changed.without_grant
+            changed = step((statement.kind, schema, maker), name, statement.rights)
+        return changed
+
+    def _schema(self, name: str) -> str:
+        """The folded name of one that is there; `public` is `main` unless it is. Raises ProgrammingError."""
+        if ("SCHEMA", "main", name.lower()) in self.catalog.objects():
+            return name.lower()
+        if name.lower() not in ("main", "public"):
+            raise ProgrammingError(f'schema "{name}" does not exist', sqlstate="3F000")
+        return "main"
+
     def _targets(self, context: Context, statement: GrantOnTables) -> Iterable[Object]:
         known = self.catalog.objects()
         if statement.tables is None:
             schema = statement.schema.lower()
+            if statement.only_sequences:
+                return sorted((RELATION, *one.key) for one in self.catalog.sequences if one.key[0] == schema)
             return sorted(target for target in known if target[0] == RELATION and target[1] == schema)
         return [_known(context, known, RELATION, name) for name in statement.tables]
 

@@ -338,3 +338,73 @@ def test_a_line_is_not_torn_by_what_is_in_it(tmp_path: Path) -> None:
     log.write("statement", {"user": "a\nb\ud800"}, "SELECT\n'\u2028x'", "00000")
     log.write("statement", {"user": "c"}, "", "00000")
     assert [entry["user"] for entry in AuditLog(tmp_path, lambda: 0.0).entries()][1:] == ["c"]
+
+
+def granted(session: Session) -> list[tuple[object, ...]]:
+    kinds = "object_kind <> 'SYSTEM' AND granted <> 'OWNER'"
+    return session.execute(
+        f"SELECT grantee, granted, object_kind, object_name FROM duckraft.grants WHERE {kinds} ORDER BY 3, 4, 2"
+    ).fetchall()
+
+
+def test_default_privileges_are_granted_on_what_a_role_makes_from_then_on(tmp_path: Path) -> None:
+    with Database.open(tmp_path) as database, database.session() as session:
+        for sql in ("CREATE USER ada", "CREATE USER bob", "GRANT DEFINE ON SYSTEM TO ada", "CREATE SCHEMA s"):
+            session.execute(sql)
+        with database.session(Client("ada", "postgres")) as ada:
+            ada.execute("CREATE TABLE before (n INTEGER)")
+            assert (
+                ada.execute("ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO bob").tag
+                == "ALTER DEFAULT PRIVILEGES"
+            )
+            ada.execute("ALTER DEFAULT PRIVILEGES IN SCHEMA s GRANT INSERT ON TABLES TO bob")
+            ada.execute("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT USAGE ON SEQUENCES TO bob")
+            assert refused(ada, "ALTER DEFAULT PRIVILEGES FOR ROLE bob GRANT ALL ON TABLES TO ada") == "42501"
+            assert (
+                refused(ada, "ALTER DEFAULT PRIVILEGES IN SCHEMA none GRANT ALL ON TABLES TO bob") == "3F000"
+            )
+        session.execute("ALTER USER ada RENAME TO eve")
+    with Database.open(tmp_path) as database, database.session() as session:
+        session.execute("CREATE TABLE of_another (n INTEGER)")
+        with database.session(Client("eve", "postgres")) as eve:
+            for sql in ("CREATE TABLE s.t (n INTEGER)", "CREATE VIEW v AS SELECT 1", "CREATE SEQUENCE q"):
+                eve.execute(sql)
+            eve.execute("ALTER DEFAULT PRIVILEGES REVOKE ALL ON TABLES FROM bob")
+            eve.execute("CREATE TABLE later (n INTEGER)")
+        assert granted(session) == [
+            ("bob", "UPDATE", "NEW SEQUENCES", "eve"),
+            ("bob", "INSERT", "NEW TABLES", "eve"),
+            ("bob", "UPDATE", "RELATION", "q"),
+            ("bob", "INSERT", "RELATION", "t"),
+            ("bob", "SELECT", "RELATION", "t"),
+            ("bob", "SELECT", "RELATION", "v"),
+        ]
+        session.execute("DROP SCHEMA s CASCADE")
+        assert [row[2] for row in granted(session)] == ["NEW SEQUENCES", "RELATION", "RELATION"]
+
+
+def test_what_a_rollback_brings_back_is_not_new() -> None:
+    with Database.open() as database, database.session() as session:
+        for sql in (
+            *("CREATE USER bob", "CREATE TABLE old (n INTEGER)"),
+            "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO bob",
+            *("BEGIN", "DROP TABLE old", "ROLLBACK", "CREATE TABLE new (n INTEGER)"),
+        ):
+            session.execute(sql)
+        assert [row[3] for row in granted(session)] == ["duckraft", "new"]
+
+
+def test_what_all_roles_have_can_be_granted_and_not_revoked() -> None:
+    with Database.open() as database, database.session() as session:
+        for sql in ("CREATE USER bob", "CREATE TABLE schema (n INTEGER)", "CREATE SEQUENCE q"):
+            session.execute(sql)
+        for sql in ("USAGE ON SCHEMA main", "CONNECT ON DATABASE duckraft", "SELECT ON schema"):
+            assert session.execute(f"GRANT {sql} TO bob").tag == "GRANT"
+        session.execute("GRANT USAGE ON ALL SEQUENCES IN SCHEMA main TO bob")
+        assert granted(session) == [
+            ("bob", "UPDATE", "RELATION", "q"),
+            ("bob", "SELECT", "RELATION", "schema"),
+        ]
+        assert refused(session, "GRANT USAGE ON SCHEMA main TO nobody") == "42704"
+        assert refused(session, "GRANT CREATE ON SCHEMA main TO bob") == "0A000"
+        assert refused(session, "REVOKE CONNECT ON DATABASE duckraft FROM bob") == "0A000"

@@ -98,6 +98,16 @@ def test_truncate_restarts_identities_with_its_transaction(session: Session) -> 
     assert rows(session, "INSERT INTO t (v) VALUES (5) RETURNING id") == [(5,)]
 
 
+def test_truncate_leaves_the_sequence_of_another_table(session: Session) -> None:
+    session.execute("CREATE SEQUENCE s")
+    for name in ("owner", "other"):
+        session.execute(f"CREATE TABLE {name} AS SELECT nextval('s') AS id")
+        session.execute(f"ALTER TABLE {name} ALTER id SET DEFAULT nextval('s')")
+    session.execute("ALTER SEQUENCE s OWNED BY owner.id")
+    session.execute("TRUNCATE other RESTART IDENTITY")
+    assert rows(session, "SELECT nextval('s')") == [(3,)]
+
+
 def test_explain_analyze_restarts_them_too(session: Session) -> None:
     session.execute("CREATE SEQUENCE numbers")
     session.execute("CREATE TABLE numbered (id BIGINT DEFAULT nextval('numbers'), n INTEGER)")
