@@ -263,6 +263,14 @@ class Connection:
             self._transact("BEGIN")
             self._begun = False
 
+    def keep_definitions(self) -> None:
+        """Have definitions be part of the transaction, which begins now unless one is open. Raises errors.Error."""
+        self._check_open()
+        with self._lock:
+            if not self._session.in_transaction:
+                self._transact("BEGIN")
+            self._begun = False
+
     def commit(self) -> None:
         """Make what was changed permanent. Without an open transaction there is nothing to do. Raises errors.Error."""
         self._check_open()
