@@ -192,12 +192,20 @@ def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definiti
     return [
         *schemas,
         *kept["type"],
-        *listed["sequence"],
+        *(replace(one, sql=_named_sequence(one.schema, one.name, one.sql)) for one in listed["sequence"]),
         *listed["table"],
         *kept["macro"],
         *listed["view"],
         *(index for index in listed["index"] if not _is_partial(index)),
     ]
+
+
+def _named_sequence(schema: str, name: str, sql: str) -> str:
+    """DuckDB's text of a sequence, which leaves out the schema and all quotes, with its name as SQL writes it."""
+    if schema == "main" and name.isidentifier():
+        return sql
+    full = f"{quote_identifier(schema)}.{quote_identifier(name)}"
+    return sql.replace(f"CREATE SEQUENCE {name} ", f"CREATE SEQUENCE {full} ", 1)
 
 
 def _is_partial(index: Definition) -> bool:
