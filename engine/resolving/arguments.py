@@ -1,7 +1,7 @@
 """Names that functions get as values: by way of a macro, or as an expression.
 
 Promises: a name that is computed is never looked for in `main` behind the path's back. It is worked out if it is made
-of constants and variables, which needs no rights, and refused otherwise.
+of constants and variables, and refused otherwise.
 """
 
 from __future__ import annotations
@@ -12,9 +12,10 @@ from collections.abc import Iterable, Iterator
 from ..catalog.model import Definition
 from ..dialects.edits import Edit
 from ..errors import NotSupportedError
+from ..gateway.composed import at_position
+from ..running.context import Context
 from ..sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ..sql.references import Reference, References, Sort, in_string, reference_at
-from ..storage import duck
 from ..types import quote_string
 
 _TAKE_NAMES = frozenset({"query", "query_table", "nextval", "currval", "setval"})
@@ -27,9 +28,7 @@ _NAMES = (Kind.WORD, Kind.QUOTED)
 _READ = re.compile(r"query_table\s*\(\s*\"?(\w+)", re.IGNORECASE)
 
 
-def computed(
-    connection: duck.Connection, sql: str, lexemes: list[Lexeme], found: References
-) -> Iterator[Edit]:
+def computed(context: Context, sql: str, lexemes: list[Lexeme], found: References) -> Iterator[Edit]:
     """The value of each such expression, as a string. Raises errors.Error."""
     for call in found.names:
         if call.sort is not Sort.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
@@ -43,7 +42,8 @@ def computed(
         elif all(
             one.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or one.upper in _HARMLESS for one in given
         ):
-            ((value,),) = duck.rows(connection, f"SELECT {sql[start:end]}")
+            with at_position(start + 1):  # As a statement, so that rights are checked.
+                ((value,),) = context.run(f"SELECT {sql[start:end]}").fetchall()
             if isinstance(value, str):
                 yield Edit(start, end, quote_string(value))
             elif isinstance(value, list):

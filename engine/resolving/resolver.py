@@ -123,9 +123,7 @@ class Resolver:
             return None  # They come with each call.
         self._prepare()
         found = references(lexemes, head.rest, has_columns=head.has_columns)
-        return translation_of(
-            sql, list(arguments.computed(self._context.connections.gateway, sql, lexemes, found))
-        )
+        return translation_of(sql, list(arguments.computed(self._context, sql, lexemes, found)))
 
     def renew_prepared(self, sql: str) -> None:
         """Before an EXECUTE: have its statement mean what its names mean now. Raises errors.Error."""

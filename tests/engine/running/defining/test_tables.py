@@ -91,7 +91,7 @@ def test_replacing_a_table_reads_the_old_one(database: Database, session: Sessio
         ("CREATE TABLE n (a INT) SHARD BY HASH (a a)", "42601"),
         ("CREATE OR REPLACE TABLE IF NOT EXISTS n (a INT)", "42601"),
         ("CREATE TABLE n (a VARCHAR COLLATE nocase) SHARD BY HASH (a)", "0A000"),
-        ("CREATE TABLE n (a VARCHAR COLLATE nocase PRIMARY KEY)", "0A000"),
+        ("CREATE TABLE n (a VARCHAR COLLATE nocase PRIMARY KEY) SHARD BY HASH (a)", "0A000"),
         ("CREATE TABLE n (a INT, b INT) SHARD BY DIRECTORY (a, b) (SHARD 0 VALUES ((1, 2)))", "0A000"),
         ("CREATE TABLE nosuch.n (a INT)", "3F000"),
         ("CREATE TABLE duckraft.n (a INT)", "42501"),
