@@ -3,6 +3,7 @@
 DESCRIBE t, SHOW t, also in a subquery                   the table as one of its shards has it, with its keys
 PRAGMA table_info('t'), FROM pragma_table_info('t')      the same
 PRAGMA storage_info('t'), FROM pragma_storage_info('t')  what all its shards store
+FROM duckdb_table_sample('t')                            the samples that they keep
 
 Leaves to others: lists of tables, which `user_catalog.py` has right wherever they are read.
 """
@@ -21,14 +22,18 @@ from ..types import quote_identifier, quote_string
 from .gateway import Gateway
 from .home import HOME
 
-_MENTIONED = re.compile(r"\b(?:desc|describe|show|call|pragma\w*)\b", re.IGNORECASE)
+_MENTIONED = re.compile(r"\b(?:desc|describe|show|call|pragma\w*|duckdb_table_sample)\b", re.IGNORECASE)
 _DESCRIBES = frozenset({"DESCRIBE", "DESC", "SHOW"})
 _OF_A_TABLE = {
     "PRAGMA_TABLE_INFO": "pragma_table_info",
     "TABLE_INFO": "table_info",
     "PRAGMA_SHOW": "pragma_show",
 }
-_STORAGE = frozenset({"STORAGE_INFO", "PRAGMA_STORAGE_INFO"})
+_STORAGE = {
+    "STORAGE_INFO": "pragma_storage_info",
+    "PRAGMA_STORAGE_INFO": "pragma_storage_info",
+    "DUCKDB_TABLE_SAMPLE": "duckdb_table_sample",
+}
 
 
 def listing_sql(gateway: Gateway, sql: str) -> str | None:
@@ -112,7 +117,7 @@ def _about(gateway: Gateway, name: tuple[str, ...], word: str) -> str | None:
         if table is None:
             return None
         shards = [
-            f"FROM system.main.pragma_storage_info({quote_string(shard_table(table, number))})"
+            f"FROM system.main.{_STORAGE[word]}({quote_string(shard_table(table, number))})"
             for number in range(table.strategy.shard_count)
         ]
         return f"({' UNION ALL '.join(shards)})"

@@ -31,6 +31,7 @@ from .columns import Described, Insertable, column_of, described_columns, row_co
 from .identity import ROW, SEEN, Identity, identity_of, old_name
 from .job import no_shard
 from .replaying import settings_for
+from .shadowing import with_whole_rows
 from .staged_change import (
     PLACE,
     SHARD,
@@ -130,6 +131,7 @@ def target_of(
     identity = identity_of(gateway, table, [one.column for one in described.insertable])
     identity = replace(identity, by_number="rowid" in text.lower())
     alias = parts.alias or table.name
+    parts = with_whole_rows(parts, alias, [column.name for column in table.columns])
     settings = settings_for(gateway, connections, table)
     keeps_old = connections.transactions.keys.on_staged is not None
     target = Target(
@@ -390,11 +392,11 @@ def _check_no_row_numbers(target: Target) -> None:
             hint="Have it give a key of the table.",
         )
     for piece in _expressions(target.parts):
-        if takes_all_columns(piece.text, target.alias, names):
+        if piece.offset is not None and takes_all_columns(piece.text, target.alias, names):
             raise NotSupportedError(
                 f'all columns of "{target.alias}" at once cannot be meant in a change that needs several shards',
                 hint="Name the columns.",
-                position=None if piece.offset is None else piece.offset + 1,
+                position=piece.offset + 1,
             )
 
 
