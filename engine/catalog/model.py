@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from ..access.roles import RELATION, Access, Object
+from ..access.roles import NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
 from ..alerts.rules import AlertRules
 from ..errors import InternalError
 from ..types import Column, quote_identifier, quote_string
@@ -445,7 +445,7 @@ class Catalog:
         """This catalog, which takes the place of `before`, with the owners and grants of what it still has.
 
         What one change takes away while it brings one other thing of the kind was renamed. maker: the role that owns
-        what is new; empty for none.
+        what is new, and whose default privileges it gets; empty where no statement has made it.
         """
         access = self.access
         if not access.owners and not access.grants and not maker:
@@ -457,6 +457,9 @@ class Catalog:
         access = access.without_objects(gone) if gone else access
         if maker and access.find(maker) is not None:
             access = access.with_owners(come, maker)
+        for target in come if maker else ():
+            kind = NEW_TABLES if self.sequence(*target[1:]) is None else NEW_SEQUENCES
+            access = access.with_defaults(target, kind, maker) if target[0] == RELATION else access
         return self if access == self.access else replace(self, access=access)
 
     def with_shards(self, shards: tuple[Shard, ...]) -> Catalog:
