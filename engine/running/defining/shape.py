@@ -13,6 +13,7 @@ from ...gateway.composed import Composed, at_position, execute, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...sharding import Strategy
+from ...sharding.keys import find_key_type
 from ...shards.shapes import read_shape
 from ...shards.states import pattern_of
 from ...sql.clauses import CreateTable
@@ -97,10 +98,24 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
         with at_position(clause.position):
             return duck.rows(connection, f"SELECT CAST(({expression}) AS {kind})")[0][0]
 
+    if clause.is_silent and not _can_place_rows(create, shape):
+        clause = replace(clause, kind="reference")
     strategy = strategy_for(clause, shape, gateway.catalog.default_shards, other, evaluate)
     _check_stored(shape, strategy, clause.position)
     _check_collations(create, shape, [column.name for column in strategy.key])
     return strategy
+
+
+def _can_place_rows(create: CreateTable, shape: Shape) -> bool:
+    """Whether the primary key can be the shard key. A table that asks for none is a reference table otherwise."""
+    key = {name.lower() for name in shape.primary_key}
+    items = (
+        item
+        for item in items_of(significant(create.columns_sql))
+        if item and item[0].identifier.lower() in key
+    )
+    has_types = all(find_key_type(one.type) for one in shape.columns if one.name.lower() in key)
+    return has_types and not any(lexeme.upper == "COLLATE" for item in items for lexeme in item)
 
 
 def _check_draws(create: CreateTable) -> None:
