@@ -270,9 +270,9 @@ def _is_about_monitoring(lexemes: list[Lexeme]) -> bool:
 
 
 def _is_about_roles(lexemes: list[Lexeme]) -> bool:
-    """Whether a CREATE, ALTER or DROP is of a role, or ALTER … OWNER TO."""
+    """Whether a CREATE, ALTER or DROP is of a role or of default privileges, or ALTER … OWNER TO."""
     words = [lexeme.upper for lexeme in lexemes if lexeme.text != ";"]
-    return words[1:2] in (["USER"], ["ROLE"], ["GROUP"]) or words[-3:-1] == ["OWNER", "TO"]
+    return words[1:2] in (["USER"], ["ROLE"], ["GROUP"], ["DEFAULT"]) or words[-3:-1] == ["OWNER", "TO"]
 
 
 def _kind_of_query(text: str) -> StatementKind:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from ...access.builtin import HARMLESS_TABLES, LOCAL_SETTINGS
 from ...access.principal import Anybody, Principal, RolePrincipal
 from ...access.rights import Right
+from ...access.roles import NO_USER
 from ...catalog.catalogs import MAKER
 from ...errors import Error
 from ...gateway import closed_files
@@ -140,8 +141,8 @@ def may_read_files(context: Context) -> bool:
 @contextmanager
 def owning(context: Context, statement: Statement) -> Iterator[None]:
     """Whatever the block makes that was not there belongs to the session's user."""
-    user = context.client.user
-    if not user or statement.kind not in _MAKES or statement.is_temporary:
+    user = context.client.user or NO_USER
+    if statement.kind not in _MAKES or statement.is_temporary:
         yield
         return
     before = MAKER.set(user)
