@@ -68,6 +68,7 @@ SUPPORT = (
     "tests/bench/",
     "tests/clients/",
     "tests/cluster/",
+    "tests/compatibility/",
     "tests/differential/",
     "tests/isolation/",
     "tests/pages/",
