@@ -22,12 +22,14 @@ class Image:
     """A table as it was. blueprint: what makes it, empty, as JSON.
 
     copy: the number of the copy that its shards have of its rows; 0 while the table itself has them all, as they were.
+    is_altered: whether an ALTER has begun, which shards of a replica show before its catalog does.
     """
 
     schema: str
     name: str
     blueprint: str
     copy: int = 0
+    is_altered: bool = False
 
     @property
     def key(self) -> Key:
@@ -46,6 +48,11 @@ class Level:
     before: Catalog
     images: tuple[Image, ...] = ()
     sequences: tuple[Sequence, ...] = ()
+
+    @classmethod
+    def of(cls, catalog: Catalog) -> Level:
+        """The one that begins with a catalog."""
+        return cls(replace(catalog, uncommitted=None, pending=None))
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +89,12 @@ class Uncommitted:
         levels = (replace(level, images=tuple(map(copied, level.images))) for level in self.levels)
         return replace(self, levels=tuple(levels))
 
+    def with_altered(self, key: Key) -> Uncommitted:
+        """This, when an ALTER of a table begins."""
+        last = self.levels[-1]
+        images = tuple(replace(one, is_altered=True) if one.key == key else one for one in last.images)
+        return self.with_last(replace(last, images=images))
+
 
 def _states(catalog: Catalog) -> list[Catalog]:
     """All that may be in force when the transaction has ended: that of its beginning first."""
@@ -113,10 +126,9 @@ def closed_tables(catalog: Catalog) -> set[Key]:
     """The tables that show others what is not committed: other rows, other columns, or being there or gone."""
     if catalog.uncommitted is None:
         return set()
-    before = {table.key: table.columns for table in catalog.uncommitted.levels[0].before.ready_tables()}
-    now = {table.key: table.columns for table in catalog.ready_tables()}
-    copied = {image.key for image in catalog.uncommitted.all_images() if image.copy}
-    return copied | changed_over_groups(catalog) | {key for key, _ in before.items() ^ now.items()}
+    first, *later = ({(key, one.columns) for key, one in state.tables.items()} for state in _states(catalog))
+    changed = {image.key for image in catalog.uncommitted.all_images() if image.copy or image.is_altered}
+    return changed | changed_over_groups(catalog) | {key for state in later for key, _ in state ^ first}
 
 
 def closed_names(catalog: Catalog) -> set[str]:

@@ -78,7 +78,7 @@ def run_committed(
         if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
             raise MovedError from None
         raise
-    if catalogs.uncommitted_version >= catalog.version and _was_overtaken(context, statement, catalog):
+    if catalogs.uncommitted_version > catalog.version and _was_overtaken(context, statement, catalog):
         result.close()
         if statement.kind is StatementKind.QUERY:
             raise MovedError
@@ -207,7 +207,7 @@ def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bo
     """Whether a statement without the catalog's lock may have read what was uncommitted, or still is."""
     catalogs, current = context.gateway.catalogs, context.connections.transactions.current
     now = catalogs.in_force
-    if now.version == begun.version or catalogs.uncommitted_version < begun.version:
+    if catalogs.uncommitted_version <= begun.version:
         return False
     if not _only_reads(statement) or (current is not None and current.keeps_definitions):
         return False

@@ -6,6 +6,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.running import dispatch
+from duckraft.engine.running.defining import ddl
+from duckraft.engine.running.defining.transactional import undoing
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.defining.transactional.migration import run
@@ -178,3 +180,31 @@ def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
         run(session, "ALTER TABLE t ADD w INTEGER", "COMMIT")
         writer.rows()
     assert rows(other, TOTAL) == [(3,)]
+
+
+def test_what_is_being_undone_stays_closed_while_the_gateway_shows_it(
+    session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    show_change, states = undoing.show_change, []
+
+    def showing(*arguments):
+        states.append(error_of(other, "SELECT m()").sqlstate)
+        show_change(*arguments)
+
+    monkeypatch.setattr(undoing, "show_change", showing)
+    run(session, "BEGIN", "SAVEPOINT s", "CREATE OR REPLACE MACRO m() AS 2", "ROLLBACK TO s")
+    assert (states, rows(other, "SELECT m()")) == (["55P03"], [(1,)])
+
+
+def test_a_table_is_closed_before_it_is_altered(
+    session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    define, states = ddl.run, []
+
+    def defining(*arguments):
+        states.append(error_of(other, TOTAL).sqlstate)
+        return define(*arguments)
+
+    monkeypatch.setattr(ddl, "run", defining)
+    run(session, "BEGIN", "ALTER TABLE t ADD w INTEGER")
+    assert states == ["55P03"]

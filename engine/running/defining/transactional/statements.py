@@ -64,14 +64,17 @@ def _prepared(context: Context, transaction: Transaction, statement: Statement) 
         )
     levels = uncommitted_of(gateway, transaction).levels if defining.level else ()
     if defining.begin_level(transaction):
-        levels = (*levels, Level(replace(catalog, uncommitted=None, pending=None)))
+        levels = (*levels, Level.of(catalog))
     uncommitted = Uncommitted(transaction.id, levels)
     written = [table for key in sorted(defining.written(transaction)) if (table := catalog.table(*key))]
     uncommitted = with_images(gateway, uncommitted, written, with_rows=True)
     if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
         return uncommitted
     tables, may_lose = changed_by(gateway, statement)
-    return with_images(gateway, uncommitted, tables, with_rows=may_lose)
+    uncommitted = with_images(gateway, uncommitted, tables, with_rows=may_lose)
+    if statement.kind is StatementKind.ALTER and tables:
+        return uncommitted.with_altered(tables[0].key)
+    return uncommitted
 
 
 def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Catalog) -> Catalog:

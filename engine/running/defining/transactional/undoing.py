@@ -143,6 +143,8 @@ def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
         show_change(gateway, before)
     before = uncommitted.levels[level].before
     gateway.transactions.watches.end()  # Who follows changes by their keys would miss these.
+    # As one more level, what is in force now stays closed to others until the gateway shows it no longer.
+    uncommitted = replace(uncommitted, levels=(*uncommitted.levels, Level.of(gateway.catalog)))
     images = _drop_changed(gateway, uncommitted, level)
     crashpoints.reach("definitions-dropped")
     _restore_definitions(gateway, before, uncommitted.sequences_at(level))
@@ -151,7 +153,7 @@ def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
     levels = kept.levels[:level]
     if any(image.copy for image in kept.all_images()):
         # Who would begin again behind a crash must not look for copies that are dropped.
-        rest = levels or (Level(replace(gateway.catalog, uncommitted=None)),)
+        rest = levels or (Level.of(gateway.catalog),)
         gateway.catalogs.publish(replace(gateway.catalog, uncommitted=replace(kept, levels=rest)))
     _conclude(gateway, replace(kept, levels=levels) if levels else None)
 
@@ -167,10 +169,9 @@ def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> lis
     ]
     for table in changed:
         uncommitted = with_copy(gateway, uncommitted, table)
-    if changed:
-        was = gateway.catalog
-        catalog, _ = without_tables(was, changed)
-        gateway.catalogs.publish(replace(catalog, sequences=was.sequences, uncommitted=uncommitted))
+    was = gateway.catalog
+    catalog, _ = without_tables(was, changed)
+    gateway.catalogs.publish(replace(catalog, sequences=was.sequences, uncommitted=uncommitted))
     left = [table for table in gateway.catalog.tables.values() if gateway.catalog.table(*table.key) is None]
     for table in left:
         gateway.views.hide(table)
