@@ -65,7 +65,7 @@ def test_parameters_of_every_style(session: Session, sql: str, parameters: Param
         ("EXPLAIN (ANALYZE, FORMAT yaml) SELECT 1", "22023", "yaml"),
         ("EXPLAIN (ANALYZE) SELECT nosuch FROM t", "42703", "nosuch"),
         ("EXPLAIN ANALYZE UPDATE t SET nosuch = 1", "42703", None),
-        ("EXPLAIN ANALYZE CREATE TABLE u (i INT)", "0A000", "CREATE"),
+        ("EXPLAIN ANALYZE BEGIN", "0A000", "BEGIN"),
         ("DETACH duckraft_s0", "42501", "duckraft_s0"),
         ("ATTACH ':memory:' AS duckraft_s9", "42501", "duckraft_s9"),
         ("ATTACH ':memory:' AS duckraft", "42501", None),

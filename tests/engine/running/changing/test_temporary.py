@@ -135,8 +135,7 @@ def test_a_known_shape_of_statement_is_not_routed_past_it(session: Session) -> N
 @pytest.mark.parametrize(
     "sql",
     [
-        "UPDATE u SET k = 9 FROM t WHERE t.k = u.k",
-        "DELETE FROM u USING t WHERE t.k = u.k",
+        "TRUNCATE t, u",
         "EXPLAIN ROUTE FROM t",
     ],
 )

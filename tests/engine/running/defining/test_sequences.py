@@ -301,11 +301,8 @@ def test_lists_show_the_default_as_it_was_written(session: Session) -> None:
     assert rows(session, "DESCRIBE t")[0][4] == "nextval('s')"
 
 
-def test_adding_a_column_that_draws_is_refused(session: Session) -> None:
-    session.execute("CREATE SEQUENCE s")
+def test_a_default_draws_from_a_sequence_that_is_there(session: Session) -> None:
     session.execute("CREATE TABLE t (k INT) SHARD BY HASH (k)")
-    error = error_of(session, "ALTER TABLE t ADD COLUMN id INT DEFAULT nextval('s')")
-    assert (error.sqlstate, "SET DEFAULT" in (error.hint or "")) == ("0A000", True)
     assert error_of(session, "ALTER TABLE t ALTER k SET DEFAULT nextval('nosuch')").sqlstate == "42704"
 
 

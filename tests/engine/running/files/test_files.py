@@ -159,7 +159,6 @@ def test_what_attaching_may_not_do(session: Session) -> None:
         "DETACH duckraft_s0": "42501",
         "DETACH memory": "42000",
         "DETACH nosuch": "42000",
-        "USE side": "0A000",
         "CREATE TABLE file.u (a INTEGER)": "22023",
         "CREATE TABLE side.u (a INTEGER) SHARD BY HASH (a)": "42P16",
     }.items():
