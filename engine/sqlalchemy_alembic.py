@@ -1,6 +1,6 @@
 """What Alembic asks of a database, found by the dialect's name once `sqlalchemy_dialect.py` is loaded.
 
-Promises: each migration commits by itself, since definitions are no part of transactions (docs/transactions.md).
+Promises: each migration is a transaction of its own, so one that fails leaves nothing.
 """
 
 from __future__ import annotations
@@ -15,6 +15,15 @@ class DuckraftImpl(DefaultImpl):
 
     __dialect__ = "duckraft"
     transactional_ddl = False
+
+    def _exec(self, *arguments: Any, **options: Any) -> Any:
+        """Run a step of a migration. Outside of a transaction DB-API would commit a definition by itself."""
+        driver: Any = (
+            None if self.as_sql or self.connection is None else self.connection.connection.dbapi_connection
+        )
+        if driver is not None and not driver.autocommit:
+            driver.keep_definitions()
+        return super()._exec(*arguments, **options)
 
     def correct_for_autogen_constraints(
         self,

@@ -8,9 +8,12 @@ Promises: a statement sees the definitions that are in force when it begins. Saf
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
+from ..catalog.model import Sequence, Table
+from ..errors import ProgrammingError
 from ..gateway.column_sequences import column_sequences
 from ..gateway.gateway import Gateway
 from ..sql.full_names import with_full_names
@@ -154,10 +157,16 @@ def _numbered(gateway: Gateway) -> static.Columns:
             )
             for table in gateway.catalog.listed_tables()
             if table.key in owners
-            for column, sequence in column_sequences(gateway, table).items()
+            for column, sequence in _sequences(gateway, table).items()
             if sequence.owner == table.key
         ],
     )
+
+
+def _sequences(gateway: Gateway, table: Table) -> dict[str, Sequence]:
+    with suppress(ProgrammingError):  # As in `_bytes`.
+        return column_sequences(gateway, table)
+    return {}
 
 
 def _named(gateway: Gateway) -> static.Columns:
@@ -212,11 +221,14 @@ def _bytes(connection: duck.Connection, gateway: Gateway) -> static.Columns:
             connection, f"SELECT table_oid, schema_name, table_name FROM {SCHEMA}.source_tables"
         )
     }
-    sizes = {
-        oids[table.key]: sum(gateway.statistics.bytes(table, n) for n in range(table.strategy.shard_count))
-        for table in gateway.catalog.ready_tables()
-        if table.key in oids
-    }
+    sizes: dict[int, int] = {}
+    for table in gateway.catalog.ready_tables():
+        if table.key in oids:
+            with suppress(
+                ProgrammingError
+            ):  # It is just being renamed or dropped, and then all is filled anew.
+                shards = range(table.strategy.shard_count)
+                sizes[oids[table.key]] = sum(gateway.statistics.bytes(table, number) for number in shards)
     return {"table_oid": ("UINTEGER", list(sizes)), "bytes": ("BIGINT", list(sizes.values()))}
 
 

@@ -14,10 +14,9 @@ import django
 from django.conf import settings
 from django.core.management import call_command
 
-options = {"options": os.environ["SERVER_OPTIONS"]}
 place = {"NAME": os.environ["NAME"], "USER": os.environ["USER"], "HOST": os.environ["HOST"], "PORT": os.environ["PORT"]}
 settings.configure(
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "OPTIONS": options, **place}},
+    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **place}},
     INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes", "django.contrib.sessions"],
     USE_TZ=True,
 )
@@ -55,7 +54,6 @@ def test_migrations_and_objects(server: Server) -> None:
     package("psycopg")
     environment = {
         **os.environ,
-        "SERVER_OPTIONS": "-c default_table_strategy=reference" if server.lines else "",
         "NAME": DATABASE,
         "USER": USER,
         "HOST": server.host,

@@ -1,4 +1,4 @@
-"""Django with the backend that the documentation shows: migrations of a small project, parents with children."""
+"""Django with the settings that the documentation shows: migrations of a small project, parents with children."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ _SETTINGS = """
 import os
 from shown import *
 
-DATABASES["default"]["ENGINE"] = "duckraft_backend"
 DATABASES["default"]["HOST"], DATABASES["default"]["PORT"] = os.environ["SERVER"].split()
 INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "library"]
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
@@ -111,11 +110,8 @@ print(Author.objects.get(name="a1").delete()[0], Author.objects.get_or_create(na
 def test_a_project_migrates_and_works(server: Server, tmp_path: Path) -> None:
     package("django")
     shown = re.findall(r"```python\n(.*?)```", _PAGE.read_text(), re.DOTALL)
-    backend = next(block for block in shown if "DatabaseWrapper" in block)
     settings = next(block for block in shown if "DATABASES" in block)
     for name, text in {
-        "duckraft_backend/__init__.py": "",
-        "duckraft_backend/base.py": backend,
         "shown.py": settings,
         "settings.py": _SETTINGS,
         "library/__init__.py": "",

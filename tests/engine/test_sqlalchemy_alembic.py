@@ -27,11 +27,13 @@ if context.is_offline_mode():
     context.run_migrations()
 else:
     engine = sa.create_engine(url)
-    with engine.connect() as connection:
-        context.configure(connection=connection)
-        with context.begin_transaction():
-            context.run_migrations()
-    engine.dispose()
+    try:
+        with engine.connect() as connection:
+            context.configure(connection=connection)
+            with context.begin_transaction():
+                context.run_migrations()
+    finally:
+        engine.dispose()
 """
 MIGRATIONS = {
     "one": """
@@ -84,6 +86,18 @@ def test_migrations_change_data_and_definitions(config: Config, url: str) -> Non
         assert connection.execute(sa.text("SELECT id, v FROM t ORDER BY id")).all() == [(1, "v1"), (2, "v2")]
         head = ScriptDirectory.from_config(config).get_current_head()
         assert MigrationContext.configure(connection).get_current_revision() == head == "two"
+    engine.dispose()
+
+
+def test_one_that_fails_leaves_nothing(config: Config, url: str, tmp_path: Path) -> None:
+    with (tmp_path / "versions/two.py").open("a") as migration:
+        migration.write('    op.execute("DROP TABLE none")')
+    with pytest.raises(sa.exc.ProgrammingError):
+        command.upgrade(config, "head")
+    engine = sa.create_engine(url)
+    with engine.connect() as connection:
+        assert connection.execute(sa.text("SELECT * FROM t ORDER BY id")).all() == [(1,), (2,)]
+        assert MigrationContext.configure(connection).get_current_revision() == "one"
     engine.dispose()
 
 

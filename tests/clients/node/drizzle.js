@@ -9,7 +9,7 @@ const { Pool } = require('pg')
 const schema = require('./drizzle-schema')
 
 const [host, port] = process.argv.slice(2)
-const url = `postgres://ada@${host}:${port}/duckraft?options=-c%20default_table_strategy%3Dreference`
+const url = `postgres://ada@${host}:${port}/duckraft`
 
 function kit(command, ...options) {
   const program = join(__dirname, 'node_modules', 'drizzle-kit', 'bin.cjs')

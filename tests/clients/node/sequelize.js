@@ -9,7 +9,6 @@ async function main() {
     port: Number(port),
     dialect: 'postgres',
     logging: false,
-    dialectOptions: { options: '-c default_table_strategy=reference' },
   })
   const Member = db.define(
     'Member',
