@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, SerializationError
 from duckraft.engine.planner.lookup import Lookup
 from duckraft.engine.running.reading.lookups import Key
 from duckraft.engine.session import Session
@@ -45,6 +45,8 @@ class LookupSeries:
 
     def answer(self, rows: list[tuple[Any, ...]]) -> bytes:
         """All that the client is sent. Raises errors.Error."""
+        if self.session.context.gateway.catalogs.uncommitted_version > self.lookup.catalog_version:
+            raise SerializationError("a transaction has changed definitions while the row was looked up")
         data = self.encoder.rows(rows)
         done = writer.command_complete(f"SELECT {len(rows)}")
         return b"".join((self.before, data, done, writer.ready_for_query(b"I")))
