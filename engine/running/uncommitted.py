@@ -222,8 +222,7 @@ def _used(context: Context, statement: Statement, names: Iterable[str]) -> list[
     text, found = statement.text, _mentioned(context, statement)
     if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
         text = " ".join(part for one in found for part in one.name)
-    if context.has_own_macros or context.temporaries or context.gateway.has_foreign_functions:
-        text = _with_foreign(context, text)
+    text = _with_foreign(context, text)
     if "histogram" in text.lower() and "getvariable" in text.lower():
         return sorted(names)
     says = sayer(text, context.gateway.catalog)
@@ -240,11 +239,15 @@ def _mentioned(context: Context, statement: Statement) -> list[Mention]:
 
 def _with_foreign(context: Context, text: str) -> str:
     """A text, followed by those of the temporary and attached views and macros that it may use."""
-    waiting = duck.rows(
-        context.connections.gateway,
-        f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL"
-        f" SELECT function_name, macro_definition FROM system.main.duckdb_functions() WHERE {_IS_FOREIGN}",
-    )
+    waiting = list(context.connections.transactions.definitions.temporary_texts.items())
+    if context.gateway.has_foreign_functions:
+        # Not on the session's connection, where the rows of the statement may be waiting.
+        with context.gateway.asking(about_rows=False) as connection:
+            waiting += duck.rows(
+                connection,
+                f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL SELECT"
+                f" function_name, macro_definition FROM system.main.duckdb_functions() WHERE {_IS_FOREIGN}",
+            )
     while used := [one for one in waiting if sayer(text, context.gateway.catalog)(one[0])]:
         text = "\n".join([text, *(sql for _, sql in used)])
         waiting = [one for one in waiting if one not in used]

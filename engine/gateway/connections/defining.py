@@ -51,6 +51,8 @@ class Defining:
         self._levels: list[_Written] = []
         self.transaction: Transaction | None = None
         """The one that has changed definitions, until they are kept or undone."""
+        self.temporary_texts: dict[str, str] = {}
+        """By name, what has defined the session's temporary views and macros, through which it may read."""
         self.admitted_version = 0
         """That of the catalog by which the running statement was found to use nothing that is uncommitted."""
 

@@ -10,6 +10,7 @@ from ...errors import Notice
 from ...gateway.connections.made_beside import KINDS
 from ...results.result import Result
 from ...sql.classify import StatementKind
+from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...system_tables.filling import fill_system_tables
@@ -58,7 +59,16 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     context.binder.forget_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
+        _note_text(context, (name_of_target(statement.text) or ("",))[-1], statement.text)
+    elif statement.kind is StatementKind.ALTER and is_about_temporary(context, statement.text):
+        _note_text(
+            context, significant(statement.text)[-1].identifier, statement.text
+        )  # Its new name, perhaps.
     return result
+
+
+def _note_text(context: Context, name: str, sql: str) -> None:
+    context.connections.transactions.definitions.temporary_texts[name.lower()] = sql
 
 
 def _is_beside(context: Context, statement: Statement) -> bool:

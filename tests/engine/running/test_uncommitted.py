@@ -208,3 +208,18 @@ def test_a_table_is_closed_before_it_is_altered(
     monkeypatch.setattr(ddl, "run", defining)
     run(session, "BEGIN", "ALTER TABLE t ADD w INTEGER")
     assert states == ["55P03"]
+
+
+def test_a_query_that_nothing_has_overtaken_keeps_its_rows(
+    session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_checked = dispatch._run_checked
+
+    def beside(*arguments):
+        monkeypatch.undo()
+        run(session, "BEGIN", "CREATE TABLE fresh (a INTEGER)")
+        return run_checked(*arguments)
+
+    run(other, "CREATE TEMP VIEW mine AS FROM t", "ATTACH ':memory:' AS side")
+    monkeypatch.setattr(dispatch, "_run_checked", beside)
+    assert rows(other, "SELECT sum(v) FROM mine") == [(6,)]
