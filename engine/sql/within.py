@@ -59,8 +59,10 @@ def changes_within(text: str) -> list[CommonTable]:
 
 
 def shared_before(text: str, change: CommonTable) -> list[CommonTable]:
-    """The queries before a change in its WITH that DuckDB computes once, at their place: those that say MATERIALIZED,
-    or are read several times. Others are computed where they are read."""
+    """The queries before a change in its WITH that are computed once, at their place.
+
+    They say MATERIALIZED, or are read several times. Others are computed where they are read, as in DuckDB.
+    """
     reader = Reader(text)
     opening = next(at for at, lexeme in enumerate(reader.lexemes) if lexeme.end == change.start)
     head = _with_of(reader, opening) or 0

@@ -1,10 +1,12 @@
 """Steps about definitions inside transactions, triggers, and changes inside WITH.
 
-Left out: values of sequences, which no ROLLBACK takes back; a second trigger FOR EACH ROW for one event, with which
-DuckDB 2.0.1 may run bodies several times for a row.
+Left out: values of sequences, which no ROLLBACK takes back; a second trigger FOR EACH ROW for one event, and triggers
+on a table that such a one changes: with both DuckDB 2.0.1 may run a body several times for a row.
 """
 
 from __future__ import annotations
+
+import re
 
 from .making import Maker
 from .references import Step
@@ -99,7 +101,10 @@ class DefinitionMaker(Maker):
         later = [name for name in sorted(self.tables) if name > table]
         target, event = choice(later if later and self.chance(0.9) else sorted(self.tables)), choice(_EVENTS)
         insert, verb = f"INSERT INTO {target} (id, a, b)", choice(("CREATE", "CREATE OR REPLACE"))
-        if self.chance(0.2):
+        of_rows = self.reference.rows("SELECT sql FROM duckdb_triggers() WHERE for_each = 'ROW'")
+        if any(re.search(rf"ROW (INSERT INTO|DELETE FROM) {table}\b", sql) for (sql,) in of_rows):
+            return self._change(table)
+        if self.chance(0.3) and all(target != other for _, other in there):
             row = "old" if event == "DELETE" else "new"
             bodies = (
                 f"{insert} VALUES ({row}.id + 200, NULL, {row}.b)",
