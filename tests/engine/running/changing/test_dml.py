@@ -89,8 +89,7 @@ def test_a_change_that_fails_on_one_shard_changes_none(
     ("sql", "message"),
     [
         ("DELETE FROM t RETURNING rowid", "rowid"),
-        ("DELETE FROM t WHERE t IN (SELECT t FROM t)", "all columns"),
-        ("UPDATE t SET b = hash(t.*) FROM u WHERE w = b", "all columns"),
+        ("UPDATE t SET b = 1 FROM u WHERE w = hash(t)", "all columns"),
     ],
 )
 def test_what_cannot_be_right_on_shards_is_refused(
