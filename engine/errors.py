@@ -236,12 +236,6 @@ class LeaseExpiredError(OperationalError):
     sqlstate = "55000"
 
 
-AS_REFERENCE = (
-    "SET default_table_strategy = 'reference' does so for all tables that do not say how they are sharded."
-)
-"""What hints say behind the advice to make a table REFERENCE."""
-
-
 def invariant(condition: object, message: str) -> None:
     """Raise InternalError unless `condition` is true. Unlike `assert`, `python -O` does not strip it."""
     if not condition:

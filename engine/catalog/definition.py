@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from itertools import chain, count, islice
 from typing import Any
 
-from ..errors import AS_REFERENCE, NotSupportedError, ProgrammingError
+from ..errors import NotSupportedError, ProgrammingError
 from ..sharding import (
     ConsistentHashStrategy,
     DirectoryStrategy,
@@ -124,17 +124,21 @@ def placements_for(
 
 def with_renamed_key(strategy: Strategy, old: str, new: str) -> Strategy:
     """The strategy of a table of which this column got another name."""
-    fields = strategy.to_json()
-    if strategy.key:
-        fields["key"] = [
-            [new if column.name.lower() == old.lower() else column.name, column.type]
-            for column in strategy.key
-        ]
-    return from_json(fields)
+    kind = next((column.type for column in strategy.key if column.name.lower() == old.lower()), None)
+    return strategy if kind is None else with_key_column(strategy, old, KeyColumn(new, kind))
+
+
+def with_key_column(strategy: Strategy, name: str, new: KeyColumn) -> Strategy:
+    """A strategy with another column in the place of one of its key."""
+    key = [new if column.name.lower() == name.lower() else column for column in strategy.key]
+    return from_json({**strategy.to_json(), "key": [[column.name, column.type] for column in key]})
 
 
 def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
-    """Raise NotSupportedError unless every unique key decides on the shard: only then one shard can keep it unique."""
+    """Raise NotSupportedError unless every unique key decides on the shard.
+
+    For keys that DuckDB has on the shards already, and for tables over groups: duckraft cannot keep these.
+    """
     if strategy.kind == "reference":
         return
     shard_key = {column.name.lower() for column in strategy.key}
@@ -144,8 +148,8 @@ def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
             raise NotSupportedError(
                 f"the unique key ({', '.join(key)}) does not contain {by if shard_key else 'a shard key'}, "
                 "so no shard could keep it unique",
-                hint="Shard by columns of the unique key, add the shard key to it, or make the table REFERENCE. "
-                + AS_REFERENCE,
+                hint="Shard by columns of the unique key; or DROP the CONSTRAINT, and ADD it when the table has its"
+                " new shards. Over groups every unique key needs the shard key.",
                 position=position,
             )
 

@@ -351,6 +351,14 @@ class Catalog:
         found = {**{table.key: table for table in self.ready_tables()}, **grouped}
         return (table for _, table in sorted(found.items()))
 
+    def linked_with(self, table: Table) -> list[Table]:
+        """A table, and all to which foreign keys that duckraft keeps lead from it, in either direction."""
+        links = [{one.key, key.parent_key} for one in self.tables.values() for key in one.foreign_keys]
+        found = {table.key}
+        while more := {name for link in links if not found.isdisjoint(link) for name in link} - found:
+            found |= more
+        return [table, *(self.tables[name] for name in sorted(found - {table.key}))]
+
     def shard(self, number: int) -> Shard:
         """The shard of this number."""
         for shard in self.shards:

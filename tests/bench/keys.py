@@ -24,6 +24,7 @@ _TABLES = {
 }
 _TEAMS = 1000
 _BATCH_ROWS = 10_000
+_LOOK_UPS = 20
 _IN_A_ROW = 100
 """So many single statements are one turn: a probe of one table must not bring the waiting rows of another to DuckDB."""
 
@@ -54,7 +55,7 @@ def run(shards: int, rows: int, runs: int, iterations: int) -> None:
         _print(f"load of {_BATCH_ROWS:,} more", take_turns(batches, runs))
         turns, ids = iterations // _IN_A_ROW, count(next(ids))
         _print("single insert", take_turns(_each(lambda name: _insert(session, name, ids)), turns), _IN_A_ROW)
-        _print("look-up by email", take_turns(_each(lambda name: _look_up(session, name)), runs), _IN_A_ROW)
+        _print("look-up by email", take_turns(_each(lambda name: _look_up(session, name)), runs), _LOOK_UPS)
 
 
 def _each(work: Callable[[str], object]) -> dict[str, Callable[[], object]]:
@@ -76,7 +77,7 @@ def _insert(session: Session, table: str, ids: count[int]) -> None:
 
 def _look_up(session: Session, table: str) -> None:
     for (email,) in session.execute(
-        f"SELECT hash(i) || '@example.org' FROM range({_IN_A_ROW}) AS r(i)"
+        f"SELECT hash(i) || '@example.org' FROM range({_LOOK_UPS}) AS r(i)"
     ).fetchall():
         session.execute(f"SELECT id FROM {table} WHERE email = ?", [email]).fetchall()
 

@@ -9,7 +9,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import IntegrityError, NotSupportedError
+from duckraft.engine.errors import IntegrityError
 from duckraft.engine.gateway import checksums
 from duckraft.engine.running.defining import tables
 from duckraft.engine.session import Session
@@ -199,8 +199,9 @@ def test_a_new_table_lies_beside_its_like(database: Database, session: Session, 
     session.execute("INSERT INTO child FROM range(9)")
     with pytest.raises(IntegrityError):
         session.execute("INSERT INTO child VALUES (9)")
-    with pytest.raises(NotSupportedError, match='both "alike" and "low"'):
-        session.execute("CREATE TABLE two (id INTEGER PRIMARY KEY REFERENCES alike REFERENCES low) SHARDS 2")
+    session.execute("CREATE TABLE two (id INTEGER PRIMARY KEY REFERENCES alike REFERENCES low) SHARDS 2")
+    with pytest.raises(IntegrityError, match="two_id_fkey1"):
+        session.execute("INSERT INTO two VALUES (1)")
 
 
 def test_a_table_that_is_made_anew_may_change_its_files(tmp_path: Path) -> None:

@@ -11,7 +11,10 @@ from pathlib import Path
 
 import click
 
+from duckraft.engine.database import Database
+
 from . import bank
+from . import keys as linked
 from .checker import Report, check
 from .clients import Grouped, Plain, Sharded, Store
 from .history import Level
@@ -83,6 +86,28 @@ def bank_command(seconds: float, kills: int, accounts: int, writers: int, seed: 
     for line in books.wrong[:20]:
         click.echo(f"  {line}")
     raise SystemExit(1 if books.wrong else 0)
+
+
+@main.command("keys")
+@click.option("--seconds", default=20.0, show_default=True, help="At each level.")
+@click.option("--sessions", default=6, show_default=True, type=click.IntRange(min=1))
+@click.option(
+    "--changes", default=3, show_default=True, type=click.IntRange(min=1), help="Most in a transaction."
+)
+@click.option("--seed", default=0, show_default=True)
+def keys_command(seconds: float, sessions: int, changes: int, seed: int) -> None:
+    """Change tables that unique and foreign keys link, from many sessions; look for duplicates and orphans."""
+    for level in (Level.READ_COMMITTED, Level.REPEATABLE_READ, Level.SERIALIZABLE):
+        with (
+            tempfile.TemporaryDirectory(prefix="duckraft-isolation-") as folder,
+            Database.open(Path(folder) / "database") as database,
+        ):
+            outcomes, wrong = linked.run(database.session, level, seconds, sessions, seed, changes)
+        click.echo(f"{level}: {', '.join(f'{count} × {what}' for what, count in sorted(outcomes.items()))}")
+        for line in wrong[:_SHOWN]:
+            click.echo(f"  {line}")
+        if wrong:
+            raise SystemExit(1)
 
 
 def _store(place: Path | None, shards: int, groups: int | None, *, plain: bool) -> Store:

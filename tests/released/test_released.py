@@ -3,6 +3,7 @@
 database.tar.xz    embedded: definitions of all kinds, and changes that only the logs have
 node.tar.xz        the only node of a cluster, ended as by a crash
 groups.tar.xz      of commit ee4b7c0d: a table over two groups, whose catalog has format 8
+keys.tar.xz        of commit 5afba04b: format 9, with foreign keys that DuckDB keeps and such of reference tables
 """
 
 from __future__ import annotations
@@ -14,10 +15,17 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.catalog.store import FORMAT, FORMAT_WITH_GROUPS, FORMAT_WITH_PREPARED, FORMAT_WITH_TASKS
+from duckraft.engine.catalog.store import (
+    FORMAT,
+    FORMAT_WITH_GROUPS,
+    FORMAT_WITH_KEYS,
+    FORMAT_WITH_PREPARED,
+    FORMAT_WITH_TASKS,
+)
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.cluster.processes import Cluster
+from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.grouped.in_process import InProcess
 
 
@@ -100,3 +108,19 @@ def test_a_table_over_groups_opens_and_moves(tmp_path: Path) -> None:
             home.session().execute("MERGE SHARDS 0, 1 OF t")
         assert east.session().execute("SELECT count(*), max(s) FROM t").fetchall() == [(100, "x99")]
     assert format_of(tmp_path / "home") == FORMAT_WITH_TASKS
+
+
+def test_foreign_keys_of_format_9_hold_and_can_be_made_anew(tmp_path: Path) -> None:
+    unpack("keys", tmp_path)
+    with Database.open(tmp_path / "keys") as database, database.session() as session:
+        for sql in ("INSERT INTO pet VALUES (77, 'x')", "DELETE FROM owner", "INSERT INTO ship VALUES ('X')"):
+            assert error_of(session, sql).sqlstate == "23503"
+        session.execute("DELETE FROM port WHERE code = 'HEL'")
+        assert rows(session, "FROM ship") == [("RIX",)]
+        assert format_of(tmp_path / "keys") == FORMAT_WITH_TASKS
+        session.execute("ALTER TABLE pet DROP CONSTRAINT pet_owner_fkey")
+        session.execute("ALTER TABLE pet ADD FOREIGN KEY (owner) REFERENCES owner ON DELETE CASCADE")
+    assert format_of(tmp_path / "keys") == FORMAT_WITH_KEYS
+    with Database.open(tmp_path / "keys") as database, database.session() as session:
+        session.execute("DELETE FROM owner WHERE id = 1")
+        assert rows(session, "FROM pet") == [(2, "b")]

@@ -104,7 +104,7 @@ class HeldRows:
         transaction = self._transactions.explicit
         if transaction is None or not transaction.held:
             return
-        if transaction.writers:
+        if transaction.writers or self._transactions.keys.state().waiting:  # Checks look at DuckDB's rows.
             self._bring()
             return
         held, transaction.held = transaction.held, {}

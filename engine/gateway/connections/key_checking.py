@@ -103,9 +103,7 @@ class KeyChecking:
         """
         modes = {**self._state.modes, **dict.fromkeys(names, deferred)} if names else {"": deferred}
         told = CheckingState(self._state.waiting, modes)
-        for check in told.waiting.values():
-            if not told.defers(check):
-                check.run()
+        self._run([check for check in told.waiting.values() if not told.defers(check)])
         self._state = CheckingState(
             {about: one for about, one in told.waiting.items() if told.defers(one)}, modes
         )
@@ -113,9 +111,14 @@ class KeyChecking:
     def finish(self) -> None:
         """The transaction is about to commit: check what has waited. Raises errors.Error."""
         if self._state.waiting:
-            for check in self._state.waiting.values():
-                check.run()
+            self._run(list(self._state.waiting.values()))
             self._state = CheckingState(modes=self._state.modes)
+
+    def _run(self, checks: Sequence[Check]) -> None:
+        if checks:
+            self._transactions.held.bring()
+        for check in checks:
+            check.run()
 
     def state(self) -> CheckingState:
         """What `restore` takes, for a savepoint."""

@@ -194,7 +194,7 @@ def check_unique(finder: Finder, unique: Unique) -> None:
     import numpy as np
 
     key, table, shards = unique.key, unique.key.table, all_shards(unique.key.table)
-    own_hash = f"system.main.hash({', '.join(key.parts)})"
+    own_hash = f"system.main.hash({', '.join(key.compared)})"
     rows = sum(count for (count,) in finder.rows(table, asking(table, shards, "count(*)", "true")))
     passes = rows // _MOST_SORTED + 1
     for number in range(passes):
@@ -230,10 +230,10 @@ def _any_orphan(
     with finder.gathering() as gathering:
         # The child first: the parent of a row that others have committed is there by the time that it is looked for.
         children = gathering.relation(
-            child.table, asking(child.table, shards, numbered(child.parts), condition)
+            child.table, asking(child.table, shards, numbered(child.compared), condition)
         )
         parents = gathering.relation(
-            parent.table, asking(parent.table, all_shards(parent.table), numbered(parent.parts), "true")
+            parent.table, asking(parent.table, all_shards(parent.table), numbered(parent.compared), "true")
         )
         found = gathering.rows(
             f"SELECT {texts} FROM {children} AS c ANTI JOIN {parents} AS p ON {same} LIMIT 1"

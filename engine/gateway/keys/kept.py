@@ -83,9 +83,17 @@ class Key:
         if kind == "TIMESTAMP WITH TIME ZONE":  # Whatever zone the session has.
             utc = f"CAST(system.main.make_timestamp(system.main.epoch_us({value})) AS VARCHAR) || '+00'"
             return f"CASE WHEN system.main.isfinite({value}) THEN {utc} ELSE CAST({value} AS VARCHAR) END"
-        if kind == "VARCHAR" and self.is_collated:
-            return f"system.main.decode(system.main.encode({value}))"
-        return f"CAST({value} AS VARCHAR)"
+        return f"CAST({self.exactly(at, value)} AS VARCHAR)"
+
+    def exactly(self, at: int, value: str) -> str:
+        """SQL for a part without its collation: DuckDB's keys go by bytes. value: SQL of its type."""
+        is_collated = self.is_collated and self.types[at] == "VARCHAR"
+        return f"system.main.decode(system.main.encode({value}))" if is_collated else value
+
+    @cached_property
+    def compared(self) -> tuple[str, ...]:
+        """Its parts, `exactly`."""
+        return tuple(self.exactly(at, part) for at, part in enumerate(self.parts))
 
     def value_of(self, given: Sequence[Any]) -> Value | None:
         """The value that these of Python's are for the parts; None if that is not certain."""
@@ -119,9 +127,9 @@ class Key:
         terms = [
             f"{part} IN ({', '.join(own.values())})" for part, own in zip(self.parts, marks, strict=True)
         ]
-        if len(self.parts) > 1 and len(values) > 1:
+        if self.is_collated or (len(self.parts) > 1 and len(values) > 1):
             rows = (", ".join(own[text] for own, text in zip(marks, value, strict=True)) for value in values)
-            terms.append(f"({', '.join(self.parts)}) IN (({'), ('.join(rows)}))")
+            terms.append(f"({', '.join(self.compared)}) IN (({'), ('.join(rows)}))")
         return " AND ".join([*terms, self.condition] if self.condition else terms)
 
     def read(self, at: int, text: str) -> str:
@@ -277,8 +285,7 @@ def link_of(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> L
     theirs = key_of(gateway, parent, [name for name, _ in pairs])
     own = key_of(gateway, child, [name for _, name in pairs])
     are_alike = all(
-        (one == other or {one, other} <= INTEGER_TYPES)
-        and not (one == "VARCHAR" and (own.is_collated or theirs.is_collated))
+        one == other or {one, other} <= INTEGER_TYPES
         for one, other in zip(own.types, theirs.types, strict=True)
     )
     if own.types != theirs.types:  # So that neither end is asked for a number that its type cannot hold.

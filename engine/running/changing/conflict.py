@@ -169,7 +169,10 @@ def _as_merge(
         {one.name.lower(): f"{side}.{quote_identifier(one.name)}" for one in table.columns}
         for side in (alias, "excluded")
     )
-    terms = [f"{with_columns(part, old)} = {with_columns(part, new)}" for part in target.parts]
+    terms = [
+        " = ".join(target.exactly(at, with_columns(part, side)) for side in (old, new))
+        for at, part in enumerate(target.parts)
+    ]
     on = " AND ".join(
         terms + [with_columns(target.condition, side) for side in (old, new) if target.condition]
     )

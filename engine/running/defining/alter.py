@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from ...catalog.definition import check_keys, with_renamed_key
+from ...catalog.definition import check_keys, with_key_column, with_renamed_key
 from ...catalog.model import Catalog, Definition, KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
@@ -24,6 +24,7 @@ from ...gateway.names import check_name, full_type_names
 from ...gateway.user_catalog import SCHEMA as LISTS
 from ...gateway.views import make_definition
 from ...results.result import Result
+from ...sharding import KeyColumn
 from ...shards.definitions import keys_of
 from ...shards.names import shard_table
 from ...shards.shapes import shape_on
@@ -33,7 +34,7 @@ from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
 from ...sql.sequences import draws, on_shards
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import INTEGER_TYPES, quote_identifier
 from .added_unique import added_unique
 from .altered_keys import alter_constraint, altered_keys
 from .constraint_names import names_after
@@ -121,6 +122,7 @@ def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result
         rebuild=lambda: rebuilt(gateway, table, sql, rest),
     )
     gateway.views.show_since(before)
+    keys.drop_indexes(gateway, connections, table)
     return Result((), "ALTER TABLE")
 
 
@@ -187,8 +189,11 @@ def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] 
     shape = shape_on(connection, table.placements[0], table.schema, table.name)
     types = {column.name.lower(): column.type for column in shape.columns}
     for key in strategy.key:
-        if types.get(key.name.lower()) != key.type:
+        kind = types.get(key.name.lower(), "")
+        if kind != key.type and not {kind, key.type} <= INTEGER_TYPES:
             raise _cannot_change_key(table, key.name)
+        if kind != key.type:  # An integer has the same shard, however wide it is.
+            strategy = with_key_column(strategy, key.name, KeyColumn(key.name, kind))
     check_keys(shape, strategy, None)
     kept = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
     return replace(table, columns=shape.columns, primary_key=shape.primary_key or kept, strategy=strategy)
@@ -199,7 +204,12 @@ def _check_alteration(connections: SessionConnections, table: Table, sql: str, r
     words = [lexeme.upper for lexeme in rest]
     key = {name.lower() for name in table.shard_key}
     named = next((lexeme for lexeme in rest[1:3] if lexeme.identifier.lower() in key), None)
-    if words[:1] == ["ALTER"] and named is not None and {"TYPE", "COLLATE"} & set(words):
+    if (
+        words[:1] == ["ALTER"]
+        and named is not None
+        and {"TYPE", "COLLATE"} & set(words)
+        and not _only_widens(table, named, rest)
+    ):
         raise _cannot_change_key(table, named.identifier)
     if not draws(sql):
         return
@@ -212,6 +222,19 @@ def _check_alteration(connections: SessionConnections, table: Table, sql: str, r
     start = rest[at + 1].end
     bound = Composed((("EXPLAIN SELECT (", None), (sql[start:], start), ("\n)", None)))
     execute(connections.gateway, bound)
+
+
+def _only_widens(table: Table, column: Lexeme, rest: list[Lexeme]) -> bool:
+    """Whether an ALTER … TYPE of a column of integers leaves their values: it has no USING but one that casts them."""
+    name = column.identifier.lower()
+    at = next((at for at, lexeme in enumerate(rest) if lexeme.upper == "USING"), len(rest))
+    using = [lexeme.identifier.lower() for lexeme in rest[at + 1 :]]
+    is_cast = using in ([], [name]) or (
+        using[:2] == [name, "::"] and using[2:] == [rest[at - 1].identifier.lower()]
+    )
+    return is_cast and any(
+        key.name.lower() == name and key.type in INTEGER_TYPES for key in table.strategy.key
+    )
 
 
 def _cannot_change_key(table: Table, column: str) -> NotSupportedError:

@@ -37,7 +37,7 @@ from ...types import quote_identifier
 from .added_unique import item_added
 from .foreign_keys import keys_to, without_keys_on
 from .indexed import change_indexed
-from .indexes import drop_unique_index
+from .indexes import drop_index, drop_unique_index
 from .kept_keys import check_types, with_keys
 from .shard_changes import Writers
 from .unique_keys import free_name, is_kept, with_constraints, without_key
@@ -74,6 +74,13 @@ class AlteredKeys:
             f'column "{name}"',
             cascade=self.cascades,
         )
+
+    def drop_indexes(self, gateway: Gateway, connections: SessionConnections, table: Table) -> None:
+        """Drop what is left of partial indexes whose condition named a column that is gone. table: as it was."""
+        for key in table.unique_keys:
+            if key.condition and self.dropped in columns_in(table, key):
+                name = f"{quote_identifier(table.schema)}.{quote_identifier(key.name)}"
+                drop_index(gateway, connections, f"DROP INDEX IF EXISTS {name}")
 
     def after(
         self, gateway: Gateway, connections: SessionConnections, table: Table, writers: Writers | None

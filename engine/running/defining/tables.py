@@ -97,7 +97,7 @@ def create_table(
         )
         strategy = strategy_of(gateway, connections.gateway, create, replace(shape, keys=()))
         replication = checked_mode(gateway, create.clause.replication, create.clause.position)
-        table = _new_table(gateway, create, shape, strategy, replication)
+        table = _new_table(gateway, create, shape, strategy, replication, [one.parent for one in clauses])
         columns_sql, unique = without_unique_keys(written, partial(is_kept, table))
         if unique:
             create = replace(create, columns_sql=without_timing(columns_sql))
@@ -143,12 +143,17 @@ def rebuild_table(
 
 
 def _new_table(
-    gateway: Gateway, create: CreateTable, shape: Shape, strategy: Strategy, replication: str
+    gateway: Gateway,
+    create: CreateTable,
+    shape: Shape,
+    strategy: Strategy,
+    replication: str,
+    parents: Sequence[tuple[str, ...]] = (),
 ) -> Table:
-    """A table as it enters the catalog, placed beside those that it is to be co-located with."""
+    """A table as it enters the catalog, placed beside the one that it is to be co-located with, or its parents."""
     schema, name = gateway.schema_and_name(create.name)
-    partner = None if create.clause.colocate_with is None else gateway.find_table(create.clause.colocate_with)
-    beside = [] if partner is None else [partner]
+    partners = [create.clause.colocate_with, *(one if one[1:] else (schema, *one) for one in parents)]
+    beside = [table for partner in partners if partner and (table := gateway.find_table(partner))]
     # A table of this name that was dropped may have left its shadow.
     shadows = (table for shadow in gateway.catalog.resharding.shadows for table in shadow.tables)
     left = (table.placements for table in shadows if table.key == (schema.lower(), name.lower()))

@@ -73,3 +73,10 @@ def keys_of_three_shards(database: Database) -> list[int]:
             duck.rows(connection, f"SELECT min(k) FROM {shard_table(table, shard)}")[0][0]
             for shard in range(3)
         ]
+
+
+def create_as_before(session: Session, sql: str) -> None:
+    """Run a CREATE TABLE as before catalog format 10: DuckDB keeps its foreign keys, inside each shard."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("duckraft.engine.running.defining.tables.without_keys", lambda create: (create, []))
+        session.execute(sql)

@@ -110,7 +110,8 @@ class Action:
 
         renewed = self._renewed.values()
         terms = [
-            f"{part} = {column(at, [old[at] for old in self.values])}" for at, part in enumerate(child.parts)
+            f"{part} = {column(at, [old[at] for old in self.values])}"
+            for at, part in enumerate(child.compared)
         ]
         news = [column(at, [new[at] for new in renewed]) for at in range(len(child.parts) if renewed else 0)]
         return f"(SELECT {', '.join(columns)}) AS {_OLD}", " AND ".join(terms), news

@@ -12,7 +12,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
-from tests.engine.gateway.support import error_of, keys_of_three_shards, rows
+from tests.engine.gateway.support import create_as_before, error_of, keys_of_three_shards, rows
 from tests.engine.running.support import Beside, until
 
 CHANGE = "UPDATE t SET v = v + 1 WHERE k = {}"
@@ -224,7 +224,7 @@ def test_what_is_no_part_of_a_transaction_is_refused_inside_one(database: Databa
 def test_tables_that_a_foreign_key_links_are_locked_in_one_order(database: Database) -> None:
     """Or else who adds to the one and who adds to the other would often end in a deadlock."""
     session = database.session()
-    session.execute("CREATE TABLE child (k INT REFERENCES t) SHARD BY HASH (k)")
+    create_as_before(session, "CREATE TABLE child (k INT REFERENCES t) SHARD BY HASH (k)")
     orders = []
     for sql in ("INSERT INTO t VALUES (9, 0)", "INSERT INTO child VALUES (9)"):
         session.execute("BEGIN")

@@ -12,7 +12,7 @@ from duckraft.engine.running.changing.targets import WriteTarget, WriteTargets
 from duckraft.engine.session import Session
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.types import Parameters
-from tests.engine.gateway.support import contents
+from tests.engine.gateway.support import contents, create_as_before
 
 
 @pytest.fixture(autouse=True)
@@ -230,14 +230,17 @@ def test_a_macro_may_read_anything(database: Database, session: Session) -> None
     assert keys(database, "INSERT INTO t (k, n) VALUES (7, highest())") is None
 
 
-def test_foreign_keys_lock_whole_shards_of_both_tables(database: Database, session: Session) -> None:
+def test_foreign_keys_of_duckdb_lock_whole_shards_of_both_tables(
+    database: Database, session: Session
+) -> None:
     session.execute("CREATE TABLE parent (k INT PRIMARY KEY, p INT) SHARD BY HASH (k)")
     found = WriteTargets(database.gateway)
     sql = "INSERT INTO parent VALUES (?, 1)"
     (alone,) = found.of(Statement(sql), [7])
     assert alone.keys is not None
-    session.execute(
-        "CREATE TABLE child (k INT REFERENCES parent (k), n INT) SHARD BY HASH (k) COLOCATE WITH parent"
+    create_as_before(
+        session,
+        "CREATE TABLE child (k INT REFERENCES parent (k), n INT) SHARD BY HASH (k) COLOCATE WITH parent",
     )
     both = found.of(Statement(sql), [7])
     assert [target.table.name for target in both] == ["parent", "child"]

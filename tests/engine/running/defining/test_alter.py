@@ -120,10 +120,11 @@ def test_a_new_primary_key_is_kept(database: Database, session: Session) -> None
     ("sql", "sqlstate"),
     [
         ("ALTER TABLE t DROP COLUMN k", "0A000"),
-        ("ALTER TABLE t ALTER k TYPE BIGINT", "0A000"),
+        ("ALTER TABLE t ALTER k TYPE DOUBLE", "0A000"),
+        ("ALTER TABLE t ALTER k TYPE BIGINT USING k + 1", "0A000"),
         ("ALTER TABLE t ALTER COLUMN k TYPE VARCHAR COLLATE nocase", "0A000"),
-        ("ALTER TABLE t ADD PRIMARY KEY (v)", "0A000"),
-        ("ALTER TABLE t ADD COLUMN u INT UNIQUE", "0A000"),
+        ("ALTER TABLE t ADD COLUMN u INT PRIMARY KEY DEFAULT 1", "23505"),
+        ("ALTER TABLE t ADD COLUMN u INT UNIQUE DEFAULT 1", "23505"),
         ("ALTER TABLE t RENAME TO other", "42P07"),
         ("ALTER TABLE t RENAME TO seen", "42P07"),
         ("ALTER VIEW t RENAME TO x", "42809"),
@@ -210,6 +211,19 @@ def test_a_new_type_takes_the_collation_away(session: Session) -> None:
     session.execute("INSERT INTO named VALUES (1, 'A'), (2, 'a')")
     session.execute("ALTER TABLE named ALTER name TYPE VARCHAR")
     assert rows(session, "SELECT count(*) FROM named WHERE name = 'A'") == [(1,)]
+
+
+@pytest.mark.parametrize("strategy", ["HASH (id)", "RANGE (id) (VALUES LESS THAN (0), MAXVALUE)"])
+def test_a_shard_key_of_integers_gets_wider(session: Session, strategy: str) -> None:
+    session.execute(f"CREATE TABLE wide (id INT PRIMARY KEY) SHARD BY {strategy}")
+    session.execute("CREATE TABLE narrow (id INT REFERENCES wide)")
+    session.execute("INSERT INTO wide FROM range(-5, 5)")
+    session.execute('ALTER TABLE wide ALTER COLUMN "id" TYPE bigint USING "id"::bigint')
+    session.execute("INSERT INTO wide VALUES (1::BIGINT << 40)")
+    session.execute("INSERT INTO narrow FROM range(-5, 5)")
+    for number in range(-5, 5):
+        assert error_of(session, f"INSERT INTO wide VALUES ({number})").sqlstate == "23505"
+    session.execute("DELETE FROM wide WHERE id > 5")
 
 
 def test_a_text_gets_another_length_whatever_depends_on_it(session: Session) -> None:

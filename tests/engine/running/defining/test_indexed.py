@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
-from tests.engine.gateway.support import error_of, rows
+from tests.engine.gateway.support import create_as_before, error_of, rows
 
 
 def _indexes(database: Database) -> list[str]:
@@ -79,7 +79,7 @@ def test_an_index_stays_with_its_column(database: Database, session: Session) ->
 
 
 def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
-    session.execute("CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
+    create_as_before(session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
     error = error_of(session, "ALTER TABLE t RENAME v TO w")
     assert error.sqlstate == "2BP01"
     assert "Foreign keys" in str(error.hint)
@@ -115,5 +115,4 @@ def test_a_unique_column_is_added_beside_an_index(
 
 def test_a_unique_constraint_is_added_beside_an_index(session: Session) -> None:
     session.execute("ALTER TABLE t ADD CONSTRAINT pairs UNIQUE (v, k)")
-    assert error_of(session, "ALTER TABLE t ADD UNIQUE (v)").sqlstate == "0A000"
     assert rows(session, "SELECT index_name FROM duckdb_indexes() WHERE is_unique") == [("pairs",)]

@@ -69,11 +69,16 @@ def test_a_unique_index_with_the_shard_key_is_kept(session: Session, columns: st
 
 
 @pytest.mark.parametrize("columns", ["v", "w, v", "(k + v)", "abs(k)", "v, (k + 1)"])
-def test_a_unique_index_without_the_shard_key_is_refused(session: Session, columns: str) -> None:
-    error = error_of(session, f"CREATE UNIQUE INDEX i ON t ({columns})")
-    assert (error.sqlstate, "shard key (k)" in error.message) == ("0A000", True)
-    session.execute("CREATE TABLE r (k INT, v INT, w VARCHAR) REFERENCE")
-    session.execute(f"CREATE UNIQUE INDEX i ON r ({columns})")
+def test_a_unique_index_without_the_shard_key_is_kept_until_it_is_dropped(
+    session: Session, columns: str
+) -> None:
+    session.execute(f"CREATE UNIQUE INDEX i ON t ({columns})")
+    assert rows(session, "SELECT index_name FROM duckdb_indexes() WHERE is_unique") == [("i",)]
+    again = "INSERT INTO t VALUES (3, 3, 'x')" if "k" in columns else "INSERT INTO t VALUES (77, 3, 'x')"
+    assert error_of(session, again).violated.constraint == "i"
+    session.execute("DROP INDEX i")
+    session.execute(again)
+    assert error_of(session, f"CREATE UNIQUE INDEX i ON t ({columns})").sqlstate == "23505"
 
 
 @pytest.mark.parametrize(

@@ -26,10 +26,10 @@ def tables(session: Session) -> None:
 
 def test_lists_tell_the_key(session: Session) -> None:
     assert rows(session, KEYS) == [
-        ("c", "c_p_id_fkey", 'FOREIGN KEY ("p_id") REFERENCES "p"("id")', ["p_id"], "p", ["id"])
+        ("c", "c_p_id_fkey", "FOREIGN KEY (p_id) REFERENCES p(id)", ["p_id"], "p", ["id"])
     ]
     assert rows(session, "SELECT sql FROM duckdb_tables() WHERE table_name = 'c'") == [
-        ('CREATE TABLE c(id INTEGER PRIMARY KEY, p_id INTEGER, FOREIGN KEY ("p_id") REFERENCES "p"("id"));',)
+        ("CREATE TABLE c(id INTEGER PRIMARY KEY, p_id INTEGER, FOREIGN KEY (p_id) REFERENCES p(id));",)
     ]
 
 
@@ -55,11 +55,8 @@ def test_a_key_lasts(tmp_path: Path) -> None:
         ("x INT REFERENCES p (a)", "42830"),
         ("x INT REFERENCES p (id, a)", "42830"),
         ("x VARCHAR REFERENCES p", "42804"),
-        ("x INT REFERENCES p ON DELETE SET DEFAULT", "0A000"),
-        ("x INT REFERENCES p ON DELETE CASCADE DEFERRABLE", "0A000"),
         ("x INT REFERENCES p MATCH FULL", "0A000"),
         ("x INT REFERENCES p ON DELETE", "42601"),
-        ("x INT REFERENCES sharded", "0A000"),
         ("x INT CONSTRAINT k REFERENCES p, y INT CONSTRAINT k REFERENCES p", "42710"),
     ],
 )
@@ -86,7 +83,7 @@ def test_keys_follow_new_names(session: Session) -> None:
         (
             "children",
             "c_p_id_fkey",
-            'FOREIGN KEY ("parent") REFERENCES "parents"("number")',
+            "FOREIGN KEY (parent) REFERENCES parents(number)",
             ["parent"],
             "parents",
             ["number"],
@@ -116,8 +113,6 @@ def test_keys_are_added_and_dropped(session: Session) -> None:
     [
         "DROP TABLE p",
         "ALTER TABLE p DROP COLUMN id",
-        "ALTER TABLE p ALTER id TYPE BIGINT",
-        "ALTER TABLE c ALTER COLUMN p_id TYPE VARCHAR",
         "CREATE OR REPLACE TABLE p (id INT)",
     ],
 )
@@ -125,6 +120,21 @@ def test_what_a_key_needs_stays(database: Database, session: Session, sql: str) 
     before = database.catalog
     assert error_of(session, sql).sqlstate == "2BP01"
     assert database.catalog == before
+
+
+def test_a_column_of_a_key_gets_another_type_if_the_key_still_holds(session: Session) -> None:
+    assert error_of(session, "ALTER TABLE c ALTER COLUMN p_id TYPE VARCHAR").sqlstate == "42804"
+    assert error_of(session, "ALTER TABLE c ALTER p_id TYPE BIGINT USING p_id + 50").sqlstate == "23503"
+    assert error_of(session, "ALTER TABLE p ALTER id TYPE BIGINT USING id + 50").sqlstate == "23503"
+    session.execute("ALTER TABLE p ALTER id TYPE BIGINT")
+    assert error_of(session, "DELETE FROM p").sqlstate == "23503"
+
+
+@pytest.mark.parametrize("what", ["COLUMN id", "CONSTRAINT p_pkey"])
+def test_a_key_goes_by_cascade_with_what_it_refers_to(session: Session, what: str) -> None:
+    session.execute("ALTER TABLE p ADD COLUMN more INT")
+    session.execute(f"ALTER TABLE p DROP {what} CASCADE")
+    assert rows(session, KEYS) == []
 
 
 def test_a_key_goes_with_the_table_that_it_refers_to(session: Session) -> None:

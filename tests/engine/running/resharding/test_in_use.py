@@ -13,6 +13,7 @@ from duckraft.engine.running.reading import queries
 from duckraft.engine.running.resharding import mover, switching
 from duckraft.engine.running.resharding.site import routes
 from duckraft.engine.running.resharding.sites import Sites
+from tests.engine.gateway.support import create_as_before
 from tests.engine.running.resharding.support import (
     RANGES,
     check_placed,
@@ -376,7 +377,7 @@ def test_a_table_that_comes_to_refer_to_it_ends_the_task(database, monkeypatch):
     with held_before(monkeypatch, "take", 2) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
-        session.execute("CREATE TABLE child (id BIGINT REFERENCES t (id)) COLOCATE WITH t")
+        create_as_before(session, "CREATE TABLE child (id BIGINT REFERENCES t (id)) COLOCATE WITH t")
     assert '"child"' in refused(session, "WAIT FOR TASK 1").message
     assert database.sharding.table("t").colocated_with == ("child",)
 

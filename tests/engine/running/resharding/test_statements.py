@@ -9,6 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.resharding import planning
+from tests.engine.gateway.support import create_as_before
 from tests.engine.running.grouped.in_process import InProcess
 from tests.engine.running.resharding.support import (
     RANGES,
@@ -92,8 +93,9 @@ def test_all_that_is_defined_stays(database):
 
 def test_tables_with_foreign_keys_go_together(database, monkeypatch):
     session = filled(database)
-    session.execute(
-        "CREATE TABLE child (parent BIGINT REFERENCES t (id), n INTEGER) SHARD BY HASH (parent) SHARDS 2"
+    create_as_before(
+        session,
+        "CREATE TABLE child (parent BIGINT REFERENCES t (id), n INTEGER) SHARD BY HASH (parent) SHARDS 2",
     )
     session.execute("INSERT INTO child SELECT i // 2, i FROM range(1000) r(i)")
     with held_before(monkeypatch, "digests") as reach:
@@ -261,8 +263,28 @@ def test_what_cannot_be_is_refused_and_leaves_the_table(database, sql, sqlstate)
     ],
 )
 def test_foreign_keys_that_cannot_go_along_are_named(session, defined):
-    session.execute(defined)
+    create_as_before(session, defined)
     assert "foreign key" in refused(session, "ALTER TABLE t SHARD BY HASH (id) SHARDS 7").message
+
+
+def test_keys_over_shards_go_along_as_they_are_at_the_switch(database, monkeypatch):
+    session = filled(database)
+    session.execute("CREATE TABLE child (id BIGINT PRIMARY KEY, t BIGINT REFERENCES t ON DELETE CASCADE)")
+    session.execute("INSERT INTO child SELECT i, i // 2 FROM range(100) r(i)")
+    with held_before(monkeypatch, "digests") as reach:
+        session.execute("ALTER TABLE child SHARDS 2 NOWAIT")
+        reach()
+        session.execute("DELETE FROM t WHERE id < 10")
+        session.execute("ALTER TABLE t RENAME TO parent")
+        session.execute("ALTER TABLE child ADD UNIQUE (t, id) DEFERRABLE")
+    session.execute("WAIT FOR TASK 1")
+    assert len(database.catalog.table("main", "child").unique_keys) == 1
+    session.execute("ALTER TABLE parent ADD UNIQUE (s)")
+    session.execute("ALTER TABLE parent SHARD BY RANGE (id) (VALUES LESS THAN (20), MAXVALUE)")
+    assert refused(session, "INSERT INTO parent VALUES (-1, 0, 'x999')").sqlstate == "23505"
+    assert refused(session, "INSERT INTO child VALUES (0, 0)").sqlstate == "23503"
+    session.execute("DELETE FROM parent WHERE s = 'x10'")
+    assert rows(session, "SELECT count(*), min(t) FROM child") == [(78, 11)]
 
 
 def test_nothing_to_do_makes_no_task(database):

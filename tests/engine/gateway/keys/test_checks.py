@@ -1,4 +1,4 @@
-"""Foreign keys that duckraft keeps hold on every road by which rows change, and between sessions."""
+"""Keys that duckraft keeps hold on every road by which rows change, and between sessions."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.dbapi import connect
+from duckraft.engine.gateway.keys import checks
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
@@ -16,8 +17,8 @@ from tests.engine.gateway.support import contents, error_of, rows
 @pytest.fixture(autouse=True)
 def tables(session: Session) -> None:
     """p with rows 1 to 3, and c, whose two rows refer to 1 and to none."""
-    session.execute("CREATE TABLE p (id INT PRIMARY KEY, name VARCHAR UNIQUE) REFERENCE")
-    session.execute("CREATE TABLE c (id INT PRIMARY KEY, p_id INT REFERENCES p) REFERENCE")
+    session.execute("CREATE TABLE p (id INT PRIMARY KEY, name VARCHAR UNIQUE)")
+    session.execute("CREATE TABLE c (id INT PRIMARY KEY, p_id INT REFERENCES p) SHARDS 2")
     session.execute("INSERT INTO p VALUES (1, 'one'), (2, 'two'), (3, 'three')")
     session.execute("INSERT INTO c VALUES (1, 1), (2, NULL)")
 
@@ -227,7 +228,6 @@ def test_what_keeps_a_grandchild_keeps_all(database: Database, session: Session)
     assert error.violated is not None
     assert (error.sqlstate, error.violated.constraint) == ("23503", "kept_a_id_fkey")
     assert contents(database) == before
-    assert "ON UPDATE CASCADE" in str(error_of(session, "UPDATE a SET id = 9 WHERE id = 3").hint)
 
 
 def test_what_went_along_is_gone_after_a_crash(tmp_path: Path) -> None:
@@ -251,3 +251,101 @@ def test_truncate_empties_no_other_table(database: Database, session: Session) -
     assert rows(session, "FROM d") == [(2,)]
     session.execute("TRUNCATE p, d")
     assert rows(session, "SELECT (SELECT count(*) FROM p), (SELECT count(*) FROM d)") == [(0, 0)]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO p VALUES (9, 'one')",
+        "INSERT INTO p VALUES (8, 'new'), (9, 'new')",
+        "INSERT INTO p SELECT i, CASE i WHEN 1500 THEN 'two' ELSE 'n' || i END FROM range(10, 2000) AS r(i)",
+        "INSERT INTO p SELECT i, 'n' || i % 1989 FROM range(10, 2000) AS r(i)",
+        "INSERT INTO p SELECT i, 'n' || i % 69989 FROM range(10, 70000) AS r(i)",
+        "INSERT INTO p VALUES (2, 'x') ON CONFLICT (id) DO UPDATE SET name = 'one'",
+        "COPY p FROM '{file}'",
+        "UPDATE p SET name = 'one' WHERE name = 'two'",
+        "UPDATE p SET name = 'same'",
+        "MERGE INTO p USING (SELECT 7 AS id) s ON p.id = s.id WHEN NOT MATCHED THEN INSERT VALUES (7, 'one')",
+    ],
+)
+def test_no_road_leaves_a_duplicate(database: Database, session: Session, tmp_path: Path, sql: str) -> None:
+    (tmp_path / "rows.csv").write_text("id,name\n8,one\n")
+    before = contents(database)
+    error = error_of(session, sql.format(file=tmp_path / "rows.csv"))
+    assert (error.sqlstate, error.violated.constraint) == ("23505", "p_name_key")
+    assert contents(database) == before
+
+
+def test_a_large_table_is_checked_in_several_passes(
+    session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(checks, "_MOST_SORTED", 100)
+    session.execute("CREATE TABLE many AS SELECT i, i % 999 AS j FROM range(1000) AS r(i)")
+    session.execute("ALTER TABLE many ADD UNIQUE (i)")
+    assert error_of(session, "ALTER TABLE many ADD UNIQUE (j)").message.startswith('Duplicate key "j: 0"')
+
+
+def test_values_may_pass_from_row_to_row(session: Session) -> None:
+    """In one statement; with a deferrable key in several."""
+    session.execute("CREATE TABLE seat (id INT PRIMARY KEY, a INT UNIQUE, b INT UNIQUE DEFERRABLE)")
+    session.execute("INSERT INTO seat VALUES (1, 1, 1), (2, 2, 2)")
+    session.execute("UPDATE seat SET a = 3 - a")
+    for last, sqlstate in (("UPDATE seat SET b = 1 WHERE id = 2", None), ("SELECT 1", "23505")):
+        session.execute("BEGIN")
+        session.execute("SET CONSTRAINTS seat_b_key DEFERRED")
+        session.execute("UPDATE seat SET b = 3 - b WHERE id = 1")
+        session.execute(last)
+        if sqlstate is None:
+            session.execute("COMMIT")
+        else:
+            assert error_of(session, "COMMIT").sqlstate == sqlstate
+    assert rows(session, "FROM seat ORDER BY id") == [(1, 2, 2), (2, 1, 1)]
+
+
+@pytest.mark.parametrize("end", ["COMMIT", "SET CONSTRAINTS ALL IMMEDIATE"])
+def test_rows_that_wait_for_duckdb_are_checked_too(session: Session, end: str) -> None:
+    session.execute(
+        "CREATE TABLE d (id INT PRIMARY KEY, p_id INT REFERENCES p DEFERRABLE INITIALLY DEFERRED)"
+    )
+    session.execute("INSERT INTO d VALUES (?, ?)", [1, 1])  # From now on its shape is known.
+    session.execute("BEGIN")
+    session.execute("INSERT INTO d VALUES (?, ?)", [2, 9])
+    assert session.context.connections.transactions.explicit.held
+    assert error_of(session, end).sqlstate == "23503"
+
+
+@pytest.mark.parametrize("count", [1, 2000])
+def test_texts_are_compared_by_bytes_as_in_duckdb(session: Session, count: int) -> None:
+    session.execute("CREATE TABLE word (w VARCHAR COLLATE nocase PRIMARY KEY)")
+    session.execute("CREATE TABLE use (w VARCHAR COLLATE nocase REFERENCES word ON DELETE CASCADE)")
+    numbered = f"SELECT letter || i FROM range({count}) AS r(i), (VALUES {{}}) AS v(letter)"
+    session.execute(f"INSERT INTO word {numbered.format('(chr(97)), (chr(65)), (chr(98))')}")
+    assert error_of(session, f"INSERT INTO use {numbered.format('(chr(66))')}").sqlstate == "23503"
+    session.execute(f"INSERT INTO use {numbered.format('(chr(97)), (chr(65))')}")
+    session.execute("DELETE FROM word WHERE ascii(w) = 97")
+    assert rows(session, "SELECT ascii(w), count(*) FROM use GROUP BY ALL") == [(65, count)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "one", "same"),
+    [
+        ("DOUBLE", "0.0", "-0.0::DOUBLE"),
+        ("FLOAT", "'nan'", "'-nan'"),
+        ("TIMESTAMPTZ", "'2026-01-01 00:00:00+00'", "'2026-01-01 09:00:00'"),
+        ("BLOB", "'\\x00''a'", "'\\x00\\x27a'"),
+        ("UUID", "'0000000a-0000-0000-0000-000000000000'", "'0000000A000000000000000000000000'"),
+        ("DATE", "'2026-01-02'", "'2026-1-2'"),
+        ("ENUM('a', 'b')", "'b'", "'b'"),
+    ],
+)
+def test_equal_values_are_one_however_they_are_written(
+    session: Session, kind: str, one: str, same: str
+) -> None:
+    session.execute(f"CREATE TABLE v (id INT PRIMARY KEY, v {kind} UNIQUE)")
+    session.execute(f"CREATE TABLE w (id INT PRIMARY KEY, v {kind} REFERENCES v (v) ON DELETE CASCADE)")
+    session.execute(f"INSERT INTO v VALUES (1, {one})")
+    session.execute("SET TimeZone = 'Asia/Tokyo'")
+    assert error_of(session, f"INSERT INTO v VALUES (2, {same})").sqlstate == "23505"
+    session.execute(f"INSERT INTO w VALUES (1, {same})")
+    session.execute("DELETE FROM v")
+    assert rows(session, "FROM w") == []

@@ -1,0 +1,112 @@
+"""Tables that keys over shards link, what must hold of them, and many sessions that try to break it."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+from duckraft.engine.errors import Error
+
+from .history import Level
+from .script import Speaker
+
+TABLES = {
+    "person (id INTEGER PRIMARY KEY, email TEXT UNIQUE, visits INTEGER)": (
+        "SHARD BY RANGE (id) (VALUES LESS THAN (2), VALUES LESS THAN (15), MAXVALUE)"
+    ),
+    "pet (id INTEGER PRIMARY KEY, person INTEGER REFERENCES person)": "SHARDS 2",
+    "toy (id INTEGER PRIMARY KEY, pet INTEGER REFERENCES pet ON DELETE CASCADE ON UPDATE CASCADE)": "SHARDS 3",
+    "club (name TEXT PRIMARY KEY)": "REFERENCE",
+    "member (id INTEGER, club TEXT REFERENCES club DEFERRABLE INITIALLY DEFERRED)": "SHARDS 2",
+}
+"""Each with the clause that PostgreSQL does not get."""
+
+ROWS = (
+    "INSERT INTO person VALUES (1, 'ada', 0), (2, 'bob', 0), (3, 'cy', 0)",
+    "INSERT INTO pet VALUES (1, 1), (2, 1), (3, 2)",
+    "INSERT INTO toy VALUES (1, 1), (2, 1), (3, 2)",
+    "INSERT INTO club VALUES ('chess')",
+)
+
+BROKEN = """
+    SELECT 'twice', email FROM person GROUP BY email HAVING count(*) > 1
+    UNION ALL SELECT 'pet', id::TEXT FROM pet WHERE person NOT IN (SELECT id FROM person)
+    UNION ALL SELECT 'toy', id::TEXT FROM toy WHERE pet NOT IN (SELECT id FROM pet)
+    UNION ALL SELECT 'member', id::TEXT FROM member WHERE club NOT IN (SELECT name FROM club)
+"""
+"""The duplicates and the orphans."""
+
+_EXPECTED = frozenset({"23503", "23505", "40001", "40P01"})
+_IDS = 20
+
+
+def make(session: Speaker, *, has_shards: bool = True) -> None:
+    """Make the tables, or empty them; then give them their rows."""
+    for table, clause in TABLES.items():
+        session.execute(f"CREATE TABLE IF NOT EXISTS {table} {clause * has_shards}")
+    session.execute(f"TRUNCATE {', '.join(table.split()[0] for table in TABLES)}")
+    for sql in ROWS:
+        session.execute(sql)
+
+
+def run(
+    connect: Callable[[], Speaker], level: Level, seconds: float, sessions: int, seed: int, most: int = 3
+) -> tuple[Counter[str], list[str]]:
+    """Random transactions of up to `most` changes: how they ended, and what was wrong at any moment."""
+    with closing(connect()) as session:
+        make(session)
+    ends_at, wrong = time.monotonic() + seconds, list[str]()
+
+    def work(number: int) -> Counter[str]:
+        chance, outcomes = random.Random(f"{seed} {number}"), Counter[str]()
+        with closing(connect()) as own:
+            while not wrong and (time.monotonic() < ends_at or not outcomes["committed"]):
+                changes = [_change(chance) for _ in range(chance.randint(1, most))]
+                outcomes[_outcome(own, level, changes, wrong, begins=most > 1 and chance.random() < 0.7)] += 1
+                wrong.extend(f"{row} behind {changes}" for row in own.execute(BROKEN).fetchall())
+        return outcomes
+
+    with ThreadPoolExecutor(sessions) as threads:
+        return sum(threads.map(work, range(sessions)), Counter()), wrong
+
+
+def _outcome(session: Speaker, level: Level, changes: list[str], wrong: list[str], *, begins: bool) -> str:
+    try:
+        for sql in [f"BEGIN ISOLATION LEVEL {level.sql}", *changes, "COMMIT"] if begins else changes[:1]:
+            session.execute(sql)
+    except Error as error:
+        if error.sqlstate not in _EXPECTED:
+            wrong.append(f"{error.sqlstate} {error.message} in {changes}")
+        if begins and sql != "COMMIT":
+            session.execute("ROLLBACK")
+        return error.sqlstate
+    return "committed"
+
+
+def _change(chance: random.Random) -> str:
+    one, other = chance.randrange(_IDS), chance.randrange(_IDS // 2)
+    email, club = f"'e{other}'", f"'c{other % 3}'"
+    return chance.choice(
+        [
+            *[f"INSERT INTO person VALUES ({one}, {email}, 0)"] * 2,
+            f"INSERT INTO person VALUES ({one}, {email}, 0) ON CONFLICT (email) DO UPDATE SET visits = 1",
+            f"UPDATE person SET email = {email} WHERE id = {one}",
+            f"UPDATE person SET email = 'e{one}' WHERE email = {email}",
+            f"DELETE FROM person WHERE id = {one}",
+            f"DELETE FROM person WHERE email = {email}",
+            *[f"INSERT INTO pet VALUES ({other}, {one})"] * 3,
+            f"UPDATE pet SET person = {one} WHERE id = {other}",
+            f"UPDATE pet SET id = {one // 2} WHERE id = {other}",
+            f"DELETE FROM pet WHERE id = {other}",
+            *[f"INSERT INTO toy VALUES ({one}, {other})"] * 3,
+            f"UPDATE toy SET pet = {other} WHERE id = {one}",
+            f"INSERT INTO club VALUES ({club})",
+            f"DELETE FROM club WHERE name = {club}",
+            f"INSERT INTO member VALUES ({one}, {club})",
+            f"DELETE FROM member WHERE club = {club}",
+        ]
+    )

@@ -1,0 +1,104 @@
+"""Keys over shards between sessions: `constraints/*.test`, and random transactions.
+
+Each file has one script and what every session got at READ COMMITTED, then at the other levels; `--rewrite` writes it
+anew. At READ COMMITTED that is what a real PostgreSQL does, waits included.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.results.result import Result
+from duckraft.engine.transactions.locks import LockInfo, Mode
+from duckraft.engine.types import Column
+from tests.golden import check_file, read_cases
+from tests.proxy import postgresql
+
+from . import keys
+from .history import Level
+from .script import Script, play, read_level, transcript
+
+FILES = sorted((Path(__file__).parent / "constraints").glob("*.test"))
+
+
+class PostgreSQL:
+    """A session of it, as scripts need one."""
+
+    def __init__(self, address: str) -> None:
+        self._connection = psycopg.connect(address, autocommit=True)
+
+    def execute(self, sql: str) -> Result:
+        try:
+            cursor = self._connection.execute(sql.encode())
+        except psycopg.Error as error:
+            raise Error(str(error), sqlstate=error.sqlstate) from None
+        columns = tuple(Column(one.name, "VARCHAR") for one in cursor.description or ())
+        return Result(columns, cursor.statusmessage or "", rows=cursor.fetchall() if columns else [])
+
+    def cancel(self) -> None:
+        self._connection.cancel()
+
+    def close(self) -> None:
+        self._connection.close()
+
+    def locks(self) -> list[LockInfo]:
+        found = self.execute(
+            "SELECT pid::TEXT, pg_blocking_pids(pid)::TEXT[] FROM pg_stat_activity"
+        ).fetchall()
+        return [LockInfo(pid, pid, (), Mode.EXCLUSIVE, not others, 0, tuple(others)) for pid, others in found]
+
+
+@pytest.fixture(scope="module")
+def database() -> Iterator[Database]:
+    with Database.open() as opened:
+        yield opened
+
+
+@pytest.fixture(scope="module")
+def address() -> Iterator[str]:
+    if not postgresql.is_installed():
+        pytest.skip("PostgreSQL is not installed")
+    with postgresql.private_server(["fsync=off"]) as found:
+        yield found
+
+
+@pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+def test_every_session_gets_what_the_script_says(path: Path, database: Database, rewrite: bool) -> None:
+    script = Script.parse(read_cases(path)[0].command)
+    with database.session() as session:
+
+        def run(command: str) -> str:
+            keys.make(session)
+            level = read_level(command) or Level.READ_COMMITTED
+            events = play(script, level, database.session, database.gateway.transactions.locks.snapshot)
+            assert session.execute(keys.BROKEN).fetchall() == []
+            assert "ERROR 40P01" not in [event.outcome for event in events]
+            return transcript(events)
+
+        check_file(path, run, rewrite)
+
+
+@pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+def test_postgresql_waits_and_fails_at_the_same_places(path: Path, address: str) -> None:
+    case = read_cases(path)[0]
+    with closing(PostgreSQL(address)) as session:
+        keys.make(session, has_shards=False)
+        events = play(
+            Script.parse(case.command), Level.READ_COMMITTED, lambda: PostgreSQL(address), session.locks
+        )
+    assert transcript(events) == case.output
+
+
+@pytest.mark.parametrize("level", [Level.READ_COMMITTED, Level.REPEATABLE_READ, Level.SERIALIZABLE], ids=str)
+def test_random_transactions_leave_no_duplicate_and_no_orphan(level: Level) -> None:
+    with Database.open() as database:
+        outcomes, wrong = keys.run(database.session, level, seconds=2, sessions=4, seed=0)
+    assert wrong == []
+    assert outcomes["committed"] >= 4
