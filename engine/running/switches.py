@@ -31,6 +31,12 @@ _OF_NO_TABLE = frozenset(
 )
 _OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
 """They may be about a table that they do not name: by its index, by its schema, or as one of all."""
+_CHANGES = frozenset(
+    {
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE),
+        *(StatementKind.MERGE, StatementKind.TRUNCATE, StatementKind.COPY_FROM),
+    }
+)
 
 
 class MovedError(SerializationError):
@@ -106,4 +112,6 @@ def _used(context: Context, statement: Statement, catalog: Catalog, tables: list
         return []
     if statement.kind in _OF_ANY_TABLE or context.has_own_macros or context.temporaries:
         return tables
+    if statement.kind in _CHANGES:  # Keys have it look at other tables, and change them.
+        return [table for table in tables if reached(statement.text, catalog, catalog.linked_with(table))]
     return reached(statement.text, catalog, tables)

@@ -105,7 +105,12 @@ def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -
     for table in live:
         catalog = catalog.without_table(table)
     for table in shadow.tables:
-        catalog = catalog.with_table(replace(table, layout=resharding.layout))
+        # Keys that duckraft keeps are in no file, and may have changed since the shadow was made.
+        now = next((one for one in live if one.key == table.key), table)
+        kept = replace(table, foreign_keys=now.foreign_keys, unique_keys=now.unique_keys)
+        if now.unique_keys != table.unique_keys:
+            kept = replace(kept, primary_key=now.primary_key)
+        catalog = catalog.with_table(replace(kept, layout=resharding.layout))
     return catalog.next_version().with_resharding(replace(resharding, switch=max(switch, resharding.switch)))
 
 
