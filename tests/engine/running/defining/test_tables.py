@@ -75,7 +75,7 @@ def test_replacing_a_table_reads_the_old_one(database: Database, session: Sessio
         ("CREATE OR REPLACE TABLE t SHARD BY HASH (a) AS SELECT if(a = 9, 'x', '1')::INT a FROM t", "22P02"),
         ("CREATE OR REPLACE TABLE t (a INT, a INT)", "42701"),
         ("CREATE OR REPLACE TABLE t (a INT) SHARD BY HASH (b)", "42703"),
-        ("CREATE OR REPLACE TABLE t (a INT PRIMARY KEY, b INT) SHARD BY HASH (b)", "0A000"),
+        ("CREATE OR REPLACE TABLE t (a INT[] PRIMARY KEY, b INT) SHARD BY HASH (b)", "42804"),
         ("CREATE OR REPLACE TABLE t AS SELECT nosuch", "42703"),
         ("CREATE TABLE n AS SELECT error('x') AS a FROM range(5)", "22023"),
         ("CREATE TABLE n (a INT) SHARD BY RANGE (a) (VALUES LESS THAN ('x'))", "22P02"),
