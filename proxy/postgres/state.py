@@ -212,7 +212,8 @@ class ClientState:
         names, self.dropped_at_end = self.dropped_at_end, []
         for name in names:
             if name.lower() in self.session.context.temporaries:
-                self.session.execute(f"DROP TABLE {quote_identifier(name)}")
+                # A ROLLBACK has taken it away already.
+                self.session.execute(f"DROP TABLE IF EXISTS temp.{quote_identifier(name)}")
 
     def close(self) -> None:
         """The client is gone."""
