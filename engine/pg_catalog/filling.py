@@ -8,11 +8,9 @@ Promises: a statement sees the definitions that are in force when it begins. Saf
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
-from ..catalog.model import Sequence, Table
 from ..errors import ProgrammingError
 from ..gateway.column_sequences import column_sequences
 from ..gateway.gateway import Gateway
@@ -49,6 +47,14 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
     sql: as the client wrote it. session: the name of the client's session.
     """
+    try:
+        _refresh(gateway, sql, session)
+    except ProgrammingError:  # DuckDB's lists miss a table that is renamed or dropped while they are made.
+        with gateway.write_lock:
+            _refresh(gateway, sql, session)
+
+
+def _refresh(gateway: Gateway, sql: str, session: str) -> None:
     with gateway.system_lock:
         shown = _shown.setdefault(gateway, _Shown())
         version = gateway.catalog.version
@@ -157,16 +163,10 @@ def _numbered(gateway: Gateway) -> static.Columns:
             )
             for table in gateway.catalog.listed_tables()
             if table.key in owners
-            for column, sequence in _sequences(gateway, table).items()
+            for column, sequence in column_sequences(gateway, table).items()
             if sequence.owner == table.key
         ],
     )
-
-
-def _sequences(gateway: Gateway, table: Table) -> dict[str, Sequence]:
-    with suppress(ProgrammingError):  # As in `_bytes`.
-        return column_sequences(gateway, table)
-    return {}
 
 
 def _named(gateway: Gateway) -> static.Columns:
@@ -221,14 +221,11 @@ def _bytes(connection: duck.Connection, gateway: Gateway) -> static.Columns:
             connection, f"SELECT table_oid, schema_name, table_name FROM {SCHEMA}.source_tables"
         )
     }
-    sizes: dict[int, int] = {}
-    for table in gateway.catalog.ready_tables():
-        if table.key in oids:
-            with suppress(
-                ProgrammingError
-            ):  # It is just being renamed or dropped, and then all is filled anew.
-                shards = range(table.strategy.shard_count)
-                sizes[oids[table.key]] = sum(gateway.statistics.bytes(table, number) for number in shards)
+    sizes = {
+        oids[table.key]: sum(gateway.statistics.bytes(table, n) for n in range(table.strategy.shard_count))
+        for table in gateway.catalog.ready_tables()
+        if table.key in oids
+    }
     return {"table_oid": ("UINTEGER", list(sizes)), "bytes": ("BIGINT", list(sizes.values()))}
 
 

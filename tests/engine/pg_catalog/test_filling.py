@@ -1,0 +1,28 @@
+"""The catalog is filled while others change definitions."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from duckraft.engine.pg_catalog import filling
+from tests.engine.pg_catalog.support import Asking
+
+
+def test_a_table_is_renamed_meanwhile(empty: Asking, monkeypatch: pytest.MonkeyPatch) -> None:
+    empty("CREATE TABLE old AS SELECT 'text' AS a")
+    statistics, renamed = empty.session.context.gateway.statistics, list[bool]()
+    measure = statistics.bytes
+
+    def overtaken(*arguments: Any) -> int:
+        if not renamed:
+            renamed.append(True)
+            with empty.session.database.session() as other:
+                other.execute("ALTER TABLE old RENAME TO new")
+        return measure(*arguments)
+
+    monkeypatch.setattr(statistics, "bytes", overtaken)
+    filling.refresh(empty.session.context.gateway, "")
+    assert empty("SELECT relname FROM pg_class WHERE relname IN ('old', 'new')") == [("new",)]
+    assert renamed
