@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ..catalog.model import Catalog
 from ..gateway.home import HOME
+from ..gateway.user_catalog import SCHEMA as LISTS
 from ..running.context import Context
 from ..sql.references import Sort
 from ..storage import duck
@@ -15,13 +16,13 @@ Names = frozenset[tuple[str, str, str]]
 """(database, schema, name), in small letters. The name of a schema stands in it twice."""
 
 _LISTS = {
-    Sort.RELATION: "SELECT database_name, schema_name, table_name FROM duckdb_tables()"
-    " UNION ALL SELECT database_name, schema_name, view_name FROM duckdb_views() WHERE NOT internal",
-    Sort.FUNCTION: "SELECT database_name, schema_name, function_name FROM duckdb_functions() WHERE NOT internal",
-    Sort.TYPE: "SELECT database_name, schema_name, type_name FROM duckdb_types() WHERE NOT internal",
-    Sort.SEQUENCE: "SELECT database_name, schema_name, sequence_name FROM duckdb_sequences()",
-    Sort.INDEX: "SELECT database_name, schema_name, index_name FROM duckdb_indexes()",
-    Sort.SCHEMA: "SELECT database_name, schema_name, schema_name FROM duckdb_schemas()",
+    Sort.RELATION: f"table_name FROM {LISTS}.duckdb_tables() UNION ALL"
+    f" SELECT database_name, schema_name, view_name FROM {LISTS}.duckdb_views() WHERE NOT internal",
+    Sort.FUNCTION: f"function_name FROM {LISTS}.duckdb_functions() WHERE NOT internal",
+    Sort.TYPE: f"type_name FROM {LISTS}.duckdb_types() WHERE NOT internal",
+    Sort.SEQUENCE: f"sequence_name FROM {LISTS}.duckdb_sequences()",
+    Sort.INDEX: f"index_name FROM {LISTS}.duckdb_indexes()",
+    Sort.SCHEMA: f"schema_name FROM {LISTS}.duckdb_schemas()",
 }
 """By the lists that users see: they have the indexes of shards as those of the tables."""
 _SORTS = {
@@ -73,7 +74,9 @@ class Known:
         if epoch != self._epoch:
             self._epoch, self._asked = epoch, {}
         if sort not in self._asked:
-            rows = duck.rows(self._context.connections.gateway, _LISTS[sort])
+            rows = duck.rows(
+                self._context.connections.gateway, f"SELECT database_name, schema_name, {_LISTS[sort]}"
+            )
             self._asked[sort] = frozenset((one.lower(), two.lower(), name.lower()) for one, two, name in rows)
         return self._asked[sort]
 

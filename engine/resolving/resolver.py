@@ -26,13 +26,13 @@ from ..sql.statement import Statement
 from ..sql.target import start_of_target
 from ..storage import duck
 from ..types import quote_identifier, quote_string
-from . import arguments, asking
+from . import arguments, asking, showing
 from .known import Known
 from .qualifying import Qualifier, is_usual
 from .targets import Head, head_of
 
 _ROWS = re.compile(
-    r"""(?isx) \s*insert\s [^'(]*+ (?:\([^'()]*+\)\s*)? (?<![\w"]) values\s*+
+    r"""(?isx) \s*insert\s [^'(]*? (?:\([^'()]*+\)\s*)? (?<![\w"]) values\s*+
         (?: \( (?:[\s\d.,+-]++ (?<!--) | '[^'\\]*+' | \$\d++ | \? | null | true | false)*+ \) [\s,;]*+ )++"""
 )
 _REMEMBERED = 256
@@ -95,6 +95,7 @@ class Resolver:
             context.temporaries,
             settings,
             gateway.catalog.version,
+            gateway.catalog.sequences,  # They come and go within a version.
             gateway.names_epoch,
         )
 
@@ -154,7 +155,7 @@ class Resolver:
         found = references(lexemes, head.rest, has_columns=head.has_columns)
         edits: list[Edit] = []
         if not is_usual(path):
-            whole = asking.listing(lexemes, path, self._known)
+            whole = showing.listing(lexemes, path, self._known)
             if whole is not None:
                 return [whole]
             edits += self._of_names(lexemes, path, head, found)

@@ -50,6 +50,10 @@ class Context:
     initial_settings: those that it began with, to which RESET goes back. statement_timeout_s: how long a statement may
     run; None for as long as it takes. default_isolation: of transactions that do not name one. dialect: of the texts
     that its client sends; what its statements get is DuckDB's. limits: what ends its transactions from outside.
+    search_path: of its client's names, if one is set; what its statements get means the same without. kept: the
+    settings that it has set and that duckraft keeps in DuckDB's place. has_named: whether its open transaction may have
+    made or dropped something outside of the catalog. on_commit: by the name of a temporary table, what is done to it
+    when a transaction ends, and the one in which it was seen last.
     """
 
     def __init__(
@@ -93,7 +97,6 @@ class Context:
         self.temporaries: frozenset[str] = frozenset()
         """The folded names of its temporary tables and views."""
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
-        """By these names, what is done to a table when a transaction ends, and the one in which it was seen last."""
         self.noted_in: Transaction | None = None
         """The transaction that was open when these were noted."""
         self.binding = "auto"
@@ -109,11 +112,8 @@ class Context:
         self.default_isolation = Isolation.READ_COMMITTED
         self.dialect = Dialect.DUCKDB
         self.search_path: SearchPath | None = None
-        """What its client's names mean, if it has set one; those in what its statements get mean the same without."""
         self.kept: dict[str, Value] = {}
-        """The settings that it has set and that duckraft keeps in DuckDB's place."""
         self.has_named = False
-        """Whether its open transaction may have made or dropped something outside of the catalog."""
         self.own_settings: dict[str, str] = {}
         self.initial_settings: dict[str, str] = {}
         self.prepared: dict[str, Prepared] = {}

@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from ..errors import NotSupportedError, ProgrammingError
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
+from .on_commit import cut_on_commit
 
 _CLAUSE_STARTS = frozenset({"SHARD", "SHARDS", "COLOCATE", "REPLICAS", "REPLICATION", "REFERENCE", "ON"})
 
@@ -108,7 +109,7 @@ class CreateTable:
 
 def parse_create_table(text: str) -> CreateTable:
     """Take apart a statement that `classify` found to be CREATE TABLE. Raises ProgrammingError 42601."""
-    return ClauseParser(text).create_table()
+    return ClauseParser(cut_on_commit(text)[0]).create_table()
 
 
 def parse_replication(text: str, index: int) -> str:

@@ -9,7 +9,8 @@ from collections.abc import Callable
 
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
-from ...sql.classify import StatementKind, classify
+from ...sql.classify import StatementKind
+from ...sql.statement import Statement
 from ..changing.trying import trying
 from ..context import Context
 from .kept import CURRENT_POLICY, DEFAULT_POLICY
@@ -23,7 +24,11 @@ def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Resu
         context.kept.pop(CURRENT_POLICY, None)  # It was that of a transaction which has ended.
         return run()
     policy = context.kept.get(CURRENT_POLICY) or context.kept.get(DEFAULT_POLICY)
-    if policy is None or policy.text.upper() != _FORGIVING or classify(sql).kind is StatementKind.TRANSACTION:
+    if (
+        policy is None
+        or policy.text.upper() != _FORGIVING
+        or Statement(sql).kind is StatementKind.TRANSACTION
+    ):
         return run()
     with trying(context):
         result = run()

@@ -11,36 +11,33 @@ from collections.abc import Callable
 from ...errors import NotSupportedError
 from ...results.result import Result
 from ...sql.dialect import Dialect
-from ...sql.lexer import significant
 from ...sql.names import folded, object_name
+from ...sql.on_commit import DELETE_ROWS, DROP, cut_on_commit
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier
 from ..changing.temporary import note_temporaries
 from ..context import Context
 
-_ACTIONS = {("PRESERVE", "ROWS"): "", ("DELETE", "ROWS"): "DELETE FROM", ("DROP",): "DROP TABLE"}
-"""By its words, the statement that does it."""
+_STATEMENTS: dict[tuple[str, ...], str] = {DELETE_ROWS: "DELETE FROM", DROP: "DROP TABLE"}
 
 
 def create(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
     """Run a CREATE TEMPORARY TABLE. run: runs one without ON COMMIT. Raises errors.Error."""
-    sql = statement.text
-    start, end, action = _clause(sql)
+    sql, action = cut_on_commit(statement.text)
     is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
-    if action == "DELETE FROM" and not is_postgresql:
+    if action == DELETE_ROWS and not is_postgresql:
         raise NotSupportedError(
             "ON COMMIT DELETE ROWS is PostgreSQL's, not DuckDB's",
             hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
-            position=start + 1,
         )
     name = folded(object_name(sql, "TABLE")[-1])
     is_there = statement.if_exists and name in context.temporaries
-    result = run(statement.in_words(f"{sql[:start]}{' ' * (end - start)}{sql[end:]}") if end else statement)
+    result = run(statement.in_words(sql))
     if not is_there:
         context.on_commit.pop(name, None)
-        if action:
-            context.on_commit[name] = action, context.connections.transactions.explicit
+        if action in _STATEMENTS:
+            context.on_commit[name] = _STATEMENTS[action], context.connections.transactions.explicit
     return result
 
 
@@ -58,16 +55,3 @@ def catch_up(context: Context) -> None:
             context.on_commit[name] = action, transaction
         else:
             del context.on_commit[name]
-
-
-def _clause(sql: str) -> tuple[int, int, str]:
-    """The span of the clause, and its action; an empty one where there is none."""
-    lexemes = significant(sql)
-    words = tuple(lexeme.upper for lexeme in lexemes)
-    depth = 0
-    for index, lexeme in enumerate(lexemes):
-        depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
-        for said, action in _ACTIONS.items() if depth == 0 and lexeme.upper == "ON" else ():
-            if words[index + 1 : index + 2 + len(said)] == ("COMMIT", *said):
-                return lexeme.start, lexemes[index + 1 + len(said)].end, action
-    return 0, 0, ""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
+from ...gateway.user_catalog import SCHEMA as LISTS
 from ...sql.lexer import Lexeme
 from ...sql.names import name_at, object_name
 from ...sql.search_path import MAIN, Place, SearchPath, names_in_path
@@ -37,7 +38,7 @@ def set_path(context: Context, sql: str, lexemes: list[Lexeme], name: str) -> No
         )
     listed = duck.rows(
         connection,
-        "SELECT database_name, schema_name FROM duckdb_schemas() UNION ALL SELECT $1, 'duckraft'",
+        f"SELECT database_name, schema_name FROM {LISTS}.duckdb_schemas() UNION ALL SELECT $1, 'duckraft'",
         [HOME],
     )
     schemas = {(database.lower(), schema.lower()) for database, schema in listed}

@@ -11,6 +11,7 @@ from ...sql.classify import StatementKind
 from ...sql.clauses import parse_create_table
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.names import folded, name_at, object_name
+from ...sql.on_commit import cut_on_commit
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...storage import duck
@@ -34,7 +35,7 @@ OBJECT_KINDS = {
 
 
 def create_table(checker: Checker, statement: Statement) -> None:
-    sql = statement.text
+    sql, _ = cut_on_commit(statement.text)
     parts = parse_create_table(sql)
     sql = parts.without_storage(sql)
     if not parts.temporary:

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.database import Database
+from duckraft.engine.gateway.access_control import EMBEDDED
+from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
 
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
-def test_drop(session: Session, end: str) -> None:
+@pytest.mark.parametrize("protocol", [EMBEDDED, "lines"])
+def test_drop(database: Database, protocol: str, end: str) -> None:
+    session = database.session(Client(protocol=protocol))
     session.execute("BEGIN")
     session.execute("CREATE TEMP TABLE t ON COMMIT DROP AS SELECT 1 AS x")
     assert rows(session, "FROM t") == [(1,)]
