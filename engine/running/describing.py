@@ -35,7 +35,7 @@ from ..types import Column
 from .context import Context
 from .locks import TOKEN
 from .permitting import permission
-from .prepared import shard_of_target
+from .prepared import bindable, shard_of_target
 from .reading.row_numbers import with_rowids
 
 CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
@@ -135,6 +135,7 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     asked = _without_changes(context, asked, known)
     if kind in QUERIES:
         asked = with_rowids(context, asked)
+    asked = bindable(context, asked, kind)
     if statement.names_files:
         from .files.reading_files import with_readable_files
 
@@ -173,6 +174,7 @@ def types_of_places(context: Context, sql: str) -> dict[int, str]:
         return {}
     fill_system_tables(context.gateway, sql)
     asked = as_queries(without_row_locks(sql) if kind is StatementKind.ROW_LOCKS else sql)
+    asked = bindable(context, asked, kind)
     with binding_connection(context, asked, kind) as connection:
         asked = _with_casts(asked, _joined_to_bytes(connection, asked))
         return _all_inferred(connection, asked)

@@ -118,6 +118,25 @@ def parse_conflict(tail: str) -> ConflictUpdate | None:
     )
 
 
+def without_conflict_target(text: str) -> str:
+    """An INSERT with a column for a target of ON CONFLICT that DuckDB cannot parse: a constraint, or expressions.
+
+    Such a one only names a key, and is never computed. Its WHERE stays.
+    """
+    parts = parse_insert(text) if "CONFLICT" in text.upper() else None
+    if parts is None:
+        return text
+    reader, tail_at = Reader(parts.tail), text.rindex(parts.tail)
+    do = reader.find(0, "DO") if reader.word(0) == "ON" else None
+    if do is None or do == 2:
+        return text
+    behind = reader.find(2, "WHERE", end=do) or do
+    if reader.symbol(2) == "(" and reader.names(3, behind - 1) is not None:
+        return text
+    start, end = (tail_at + reader.lexemes[at].start for at in (2, behind))
+    return text[:start] + "(a)".ljust(end - start) + text[end:]
+
+
 def parse_insert(text: str) -> InsertParts | None:
     """Take apart an INSERT."""
     lexemes = significant(text)
@@ -283,7 +302,8 @@ def _tail(lexemes: list[Lexeme], index: int) -> int:
     while (at := _first_at_top(lexemes, conflict, "ON")) is not None:
         behind = "".join(lexeme.text for lexeme in lexemes[at + 2 : at + 3])
         # Otherwise it is the ON of a join by a column that is called so.
-        if _upper(lexemes, at + 1) == "CONFLICT" and behind.upper() in ("DO", "("):
+        is_named = behind.upper() == "ON" and _upper(lexemes, at + 3) == "CONSTRAINT"
+        if _upper(lexemes, at + 1) == "CONFLICT" and (behind.upper() in ("DO", "(") or is_named):
             return at
         conflict = at + 1
     returning = _first_at_top(lexemes, index, "RETURNING")

@@ -119,7 +119,9 @@ class Filters:
         import numpy as np
 
         known, key = self._filter(unique), unique.key
-        if known is None or known.hashes is None or (known.rows or 0) + loaded.count > MOST_ROWS:
+        if known is None or known.hashes is None or known.changes is not None:
+            return None
+        if (known.rows or 0) + loaded.count > MOST_ROWS:
             return None
         queries = loaded.asking(key.table, hashed(key), key.present)
         by_shard = {
@@ -221,7 +223,8 @@ class Filters:
         return self._is_primary() if watch is None else not (watch.is_whole and self._is_primary())
 
     def _is_primary(self) -> bool:
-        return self._gateway.cluster is None or self._gateway.cluster.is_primary
+        cluster = self._gateway.cluster
+        return self._gateway.transactions.cluster_log is None if cluster is None else cluster.is_primary
 
     def _rows(self, unique: Unique, known: _Filter) -> int:
         if known.rows is None:

@@ -7,6 +7,7 @@ from ...access.roles import RELATION
 from ...sql.advisory import parse_advisory
 from ...sql.change import parse_change
 from ...sql.explain import parse_explain
+from ...sql.insert import without_conflict_target
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.locking import LockTable, parse_lock, without_row_locks
 from ...sql.names import name_at
@@ -65,7 +66,7 @@ def show_catalog(checker: Checker, statement: Statement) -> None:
 
 
 def change(checker: Checker, statement: Statement) -> None:
-    checker.judge.check(uses_of_change(checker.connection, _short(statement.text)))
+    checker.judge.check(uses_of_change(checker.connection, _short(without_conflict_target(statement.text))))
 
 
 def _short(sql: str) -> str:

@@ -88,6 +88,8 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
     for table, blueprint in zip(current.tables, blueprints, strict=True):
         if table.name.lower() in blueprint.parents:
             raise layouts.held_by_key(table, "refers to itself, and DuckDB takes such rows only one by one")
+        if current.groups and blueprint.table.foreign_keys:
+            raise layouts.held_by_key(table, "is in the catalog of each group, and would stay there")
         if blueprint.parents and wanted.groups:
             raise layouts.held_by_key(table, "cannot be kept over groups")
     return replace(wanted, tables=tuple(wanted.tables[number] for number in planning.in_order(blueprints)))

@@ -17,20 +17,21 @@ from ....gateway.gateway import Gateway
 from ....gateway.keys.finder import numbered
 from ....gateway.keys.kept import KeptKeys, Key, key_of
 from ....shards.binding import view_name
-from ....shards.definitions import unique_keys
+from ....shards.definitions import constraint_called, unique_keys
 from ....sql.constraints import IndexClause, index_clause
-from ....sql.insert import InsertParts
+from ....sql.insert import InsertParts, parse_conflict, parse_insert
 from ....sql.lexer import significant
 from ....storage import duck
+from ....types import quote_identifier
 from ..job import without_returning
 
 
 def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
-    """The keys by which rows of an INSERT are in conflict, if duckraft keeps one of them; else none.
+    """The keys by which rows of an INSERT are in conflict, if duckraft keeps one, or it is named; else none.
 
     Raises ProgrammingError.
     """
-    if not (table.unique_keys and parts.resolves):
+    if not parts.resolves or not (table.unique_keys or "CONSTRAINT" in parts.tail.upper()):
         return ()
     uniques = gateway.shared(KeptKeys).of(table).uniques
     lexemes = significant(parts.tail)
@@ -38,12 +39,14 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
     named = lexemes[2 : words.index("DO")] if words[:1] == ["ON"] and "DO" in words else []
     if words[2:4] == ["ON", "CONSTRAINT"] and len(named) == 3:
         found = [one for one in uniques if one.definition.name.lower() == named[2].identifier.lower()]
+        if not found:
+            return [_key_called(gateway, table, named[2].identifier)]
     elif named:
         target = index_clause(parts.tail, named)
         found = [one for one in uniques if target is not None and _is_meant(one.definition, target)]
         found = sorted(found, key=lambda one: (one.definition.deferrable, bool(one.definition.condition)))[:1]
-    else:
-        found = list(uniques)
+    elif not (found := list(uniques)):
+        return ()
     if any(one.definition.deferrable for one in found):
         raise ProgrammingError(
             "ON CONFLICT does not support deferrable unique constraints as arbiters", sqlstate="55000"
@@ -62,6 +65,27 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
     return keys
 
 
+def as_bindable(gateway: Gateway, sql: str) -> str:
+    """A change in which a shard finds the same names, types and result, though it has not the key of its ON CONFLICT.
+
+    It is not to be run. Raises ProgrammingError.
+    """
+    parts = parse_insert(sql) if "INSERT" in sql.upper() else None
+    table = None if parts is None or not parts.resolves else gateway.find_table(parts.name)
+    if parts is None or table is None or not kept_conflict(gateway, table, parts):
+        return sql
+    name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+    target = f"{name} AS {quote_identifier(parts.alias or table.name)}"
+    prefix, conflict = parts.prefix, parse_conflict(parts.tail)
+    if conflict is not None:
+        update = (
+            f"UPDATE {target} SET {conflict.sets}\nFROM (SELECT excluded FROM {name} AS excluded)"
+            f" WHERE {conflict.condition or 'true'}\nRETURNING 1"
+        )
+        prefix = f'{prefix + "," if prefix.strip() else "WITH"} "duckraft conflict" AS ({update}) '
+    return f"{prefix}INSERT INTO {target} {parts.body}\n{_returning(parts)}"
+
+
 def without_conflicts(
     connections: SessionConnections, keys: Sequence[Key], parts: InsertParts, rows: str
 ) -> InsertParts:
@@ -78,7 +102,7 @@ def without_conflicts(
                 f" SEMI JOIN (SELECT {numbered(key.texts)} FROM {table}) AS old ON {same})",
             )
     keep_first(connection, keys, rows)
-    return replace(parts, verb="INSERT INTO", tail=parts.tail[len(without_returning(parts.tail)) :])
+    return replace(parts, verb="INSERT INTO", tail=_returning(parts))
 
 
 def keep_first(connection: duck.Connection, keys: Sequence[Key], rows: str) -> int:
@@ -99,6 +123,19 @@ def keep_first(connection: duck.Connection, keys: Sequence[Key], rows: str) -> i
     while deleted := duck.rows(connection, sql)[0][0]:
         count += deleted
     return count
+
+
+def _returning(parts: InsertParts) -> str:
+    return parts.tail[len(without_returning(parts.tail)) :]
+
+
+def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
+    """A key that DuckDB keeps, and that its ON CONFLICT cannot name. Raises ProgrammingError."""
+    with gateway.asking(about_rows=False) as connection:
+        found = constraint_called(connection, table, name)
+    if found is None or found.kind not in ("PRIMARY KEY", "UNIQUE"):
+        raise ProgrammingError(f'table "{table.name}" has no unique constraint "{name}"', sqlstate="42704")
+    return key_of(gateway, table, found.columns)
 
 
 def _is_meant(key: UniqueKey, target: IndexClause) -> bool:

@@ -6,14 +6,22 @@ Leaves to others: running it (`altering.py`). Most of what is wrong with it is s
 from __future__ import annotations
 
 from ....catalog.definition import Shape, check_keys
-from ....catalog.model import GroupedTable
+from ....catalog.model import GroupedTable, Table
+from ....errors import NotSupportedError
 from ....shards.definitions import default_name
 from ....sql.classify import StatementKind
-from ....sql.constraints import foreign_keys_in, indexed_columns, is_of_table, items_of, unique_in
+from ....sql.constraints import (
+    foreign_keys_in,
+    index_clause,
+    is_of_table,
+    items_of,
+    unique_in,
+    unique_keys_in,
+)
 from ....sql.lexer import Lexeme, significant
 from ....sql.names import name_at, object_name
 from ....sql.statement import Statement
-from ....types import quote_identifier
+from ....types import INTEGER_TYPES, quote_identifier
 from ...defining.added_unique import item_added
 from ...defining.foreign_keys import check_within_group
 from ..changes.changing import check_steady
@@ -24,15 +32,34 @@ def check(one: GroupedTable, statement: Statement) -> None:
     table, rest = one.table, _behind_name(statement.text)
     keys: tuple[tuple[str, ...], ...] = ()
     if statement.kind is StatementKind.CREATE_INDEX:
-        if "UNIQUE" in (lexeme.upper for lexeme in significant(statement.text)[:3]):
-            keys = (indexed_columns(statement.text),)
+        lexemes = significant(statement.text)
+        clause = index_clause(statement.text, lexemes)
+        if clause is not None and "UNIQUE" in (lexeme.upper for lexeme in lexemes[:3]):
+            keys = (clause.columns,)
+            if clause.condition:
+                raise _not_over_groups("a partial unique index")
+    elif statement.kind is StatementKind.ALTER and _retypes_integer_key(table, rest):
+        raise _not_over_groups("another type for its shard key")
     elif statement.kind is StatementKind.ALTER and (item := item_added(rest)) is not None:
         keys = tuple(key for key in (_unique_key(item),) if key)
+        if any(key.deferrable for key in unique_keys_in(item)):
+            raise _not_over_groups("a deferrable unique key")
         if table.is_reference:
             check_steady(statement.text)
         else:
             check_within_group(table, list(foreign_keys_in(item)))
     check_keys(Shape((), (), keys), table.strategy, None)
+
+
+def _retypes_integer_key(table: Table, rest: list[Lexeme]) -> bool:
+    """Each group would take that, and the strategy over all of them keep the old type."""
+    words, named = [lexeme.upper for lexeme in rest], {lexeme.identifier.lower() for lexeme in rest[1:3]}
+    is_key = any(key.name.lower() in named and key.type in INTEGER_TYPES for key in table.strategy.key)
+    return words[:1] == ["ALTER"] and "TYPE" in words and is_key
+
+
+def _not_over_groups(what: str) -> NotSupportedError:
+    return NotSupportedError(f"a table over groups cannot have {what}", hint="A table ON ALL NODES can.")
 
 
 def undoing(one: GroupedTable, statement: Statement) -> str:

@@ -142,6 +142,10 @@ def test_rows_that_one_group_refuses_leave_all_as_they_were(
         ("ALTER TABLE t ALTER v SET NOT NULL", IntegrityError),
         ("ALTER TABLE t ALTER s TYPE INTEGER", Error),
         ("CREATE UNIQUE INDEX i ON t (v)", NotSupportedError),
+        ("CREATE UNIQUE INDEX i ON t (id) WHERE v > 0", NotSupportedError),
+        ("ALTER TABLE t ADD UNIQUE (id, v) DEFERRABLE", NotSupportedError),
+        ("ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES t", NotSupportedError),
+        ("ALTER TABLE t ALTER id TYPE HUGEINT", NotSupportedError),
         ("ALTER TABLE t ADD COLUMN s INTEGER", Error),
     ]:
         with pytest.raises(error):
