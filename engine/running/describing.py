@@ -32,10 +32,11 @@ from ..sql.within import as_queries, changes_within, with_common
 from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Column
+from .changing.keys.binding import bindable
 from .context import Context
 from .locks import TOKEN
 from .permitting import permission
-from .prepared import bindable, shard_of_target
+from .prepared import shard_of_target
 from .reading.row_numbers import with_rowids
 
 CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
