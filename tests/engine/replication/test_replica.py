@@ -107,6 +107,32 @@ def test_definitions_follow_and_go(members: Members) -> None:
             other.run("SELECT * FROM happy")
 
 
+def test_keys_over_shards_hold_at_the_next_primary(members: Members) -> None:
+    primary = members.primary()
+    primary.run("CREATE TABLE p (id INTEGER PRIMARY KEY, name VARCHAR UNIQUE)")
+    primary.run("CREATE TABLE c (id INTEGER PRIMARY KEY, p INTEGER REFERENCES p ON UPDATE CASCADE)")
+    primary.run("INSERT INTO p SELECT i, 'n' || i FROM range(9) AS r(i)")
+    primary.run("INSERT INTO c VALUES (1, 1), (2, 2)")
+    named = "SELECT id FROM p WHERE name = ?"
+    for other in others(members, primary):
+        other.caught_up()
+        assert other.run("EXPLAIN FROM p WHERE name = 'n1'")[0][0].startswith("Route")
+        assert other.run(named, ["late"]) == []
+    primary.run("UPDATE p SET id = 20, name = 'late' WHERE id = 1")
+    for other in others(members, primary):
+        other.caught_up()
+        assert other.run(named, ["late"]) == [(20,)]
+    members.stop(primary.number)
+    following = members.primary()
+    for sql in (
+        "INSERT INTO p VALUES (30, 'late')",
+        "INSERT INTO c VALUES (3, 1)",
+        "DELETE FROM p WHERE id = 20",
+    ):
+        with pytest.raises(IntegrityError):
+            following.run(sql)
+
+
 def test_what_the_catalog_keeps_holds_at_the_next_primary(members: Members) -> None:
     primary = members.primary()
     for sql in (
