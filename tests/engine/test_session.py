@@ -62,7 +62,7 @@ def test_parameters_of_every_style(session: Session, sql: str, parameters: Param
         ("SELECT 1; SELECT 2", "42601", "SELECT 2"),
         ("PREPARE TRANSACTION 'x'", "25P01", None),
         ("EXPLAIN (nosuch) SELECT 1", "42601", "nosuch"),
-        ("EXPLAIN (ANALYZE, FORMAT yaml) SELECT 1", "22023", "yaml"),
+        ("EXPLAIN (ANALYZE, FORMAT xml) SELECT 1", "22023", "xml"),
         ("EXPLAIN (ANALYZE) SELECT nosuch FROM t", "42703", "nosuch"),
         ("EXPLAIN ANALYZE UPDATE t SET nosuch = 1", "42703", None),
         ("EXPLAIN ANALYZE BEGIN", "0A000", "BEGIN"),
