@@ -24,6 +24,7 @@ from ..sql.within import as_queries
 from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Parameters, quote_string
+from .changing.keys.binding import bindable
 from .context import Context
 from .reading.row_numbers import with_rowids
 
@@ -236,7 +237,7 @@ def deallocate(context: Context, sql: str) -> Result:
 def _judge(context: Context, body: str, start: int, kind: StatementKind) -> tuple[str, ...] | None:
     """Have DuckDB prepare it, where the table that it changes is a table: the types of its result."""
     connections = context.connections
-    body = with_rowids(context, as_queries(body))
+    body = bindable(context, with_rowids(context, as_queries(body)), kind)
     shard = shard_of_target(context, body) if kind in _CHANGES else None
     connection = connections.gateway if shard is None else connections.shard(shard)
     execute(connection, Composed(((f"PREPARE {_JUDGED} AS ", None), (body, start))))
