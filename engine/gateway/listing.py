@@ -3,7 +3,7 @@
 DESCRIBE t, SHOW t, also in a subquery                   the table as one of its shards has it, with its keys
 PRAGMA table_info('t'), FROM pragma_table_info('t')      the same
 PRAGMA storage_info('t'), FROM pragma_storage_info('t')  what all its shards store
-FROM duckdb_table_sample('t')                            the samples that they keep
+the same by the function duckdb_table_sample             the samples that they keep
 
 Leaves to others: lists of tables, which `user_catalog.py` has right wherever they are read.
 """

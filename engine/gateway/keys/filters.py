@@ -182,8 +182,8 @@ class Filters:
             return
         with self._lock:
             for shard, value in placed:
-                hashed = _hash(value)
-                known.noted[hashed] = known.noted.get(hashed, 0) | 1 << shard
+                number = _hash(value)
+                known.noted[number] = known.noted.get(number, 0) | 1 << shard
         if len(known.noted) > _FEWEST_NOTED + (known.rows or 0) // 16:
             self.forget(unique)  # Each takes twenty times the room that it will have in the next one.
 

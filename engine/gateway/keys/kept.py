@@ -311,6 +311,13 @@ def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
     return Key(table, tuple(columns), parts, types, "", _reads(gateway, table, columns), is_collated)
 
 
+def shard_key_of(table: Table) -> Key:
+    """The shard key of a table, which has no collation and is not generated."""
+    names, types = table.shard_key, tuple(column.type for column in table.strategy.key)
+    reads = frozenset(map(str.lower, names))
+    return Key(table, names, tuple(map(quote_identifier, names)), types, "", reads, is_collated=False)
+
+
 def columns_in(table: Table, key: UniqueKey) -> set[str]:
     """The folded names of the columns that a unique key may name."""
     words = {one.identifier.lower() for text in (*key.parts, key.condition) for one in significant(text)}

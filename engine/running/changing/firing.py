@@ -31,6 +31,7 @@ from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
 from .copying import as_insert
 from .events import Event, events_of
+from .keys.keeping import working
 from .row_triggers import for_all_rows
 from .steps import Step, empty_like, into, one_transaction, passed_table
 from .temporary import hides, is_about_temporary, unclear
@@ -64,6 +65,8 @@ def run_within(
     text = number_parameters(statement.text)
     check_parameters(text, parameters)
     with one_transaction(context), ExitStack() as stack, at_position(None):
+        if statement.kind is not StatementKind.CREATE_TABLE:  # Before a definition all must be checked.
+            stack.enter_context(working(context.connections.transactions))
         rest = _Steps(context, step, stack).without_changes(text, parameters)
         result = run(Statement(rest), parameters_in(rest, parameters))
         # An error in the last of its rows must undo the changes, too.

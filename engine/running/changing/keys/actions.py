@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from ....gateway.connections.write_target import WriteTarget
 from ....gateway.keys.finder import Finder, asking, shards_of
-from ....gateway.keys.kept import FEW, Link, Value, key_of
+from ....gateway.keys.kept import FEW, Link, Value, shard_key_of
 from ....sql.statement import Statement
 from ....types import Parameters, quote_identifier
 from ..pinned import MOST_KEYS
@@ -37,20 +37,20 @@ class Action:
         """
         table = self.link.child.table
         if len(self.values) > FEW:
-            return self._written(finder, None)
+            return self._written(None)
         locked: set[Value] = set()
         while (rows := self._referring(finder)) and not rows <= locked:
             if not table.shard_key or len(rows) > MOST_KEYS or any(None in row for row in rows):
-                return self._written(finder, None)
+                return self._written(None)
             # Until they are locked, others may give their references to other rows.
             locked |= rows
-            finder.transactions.lock(targets(*self._written(finder, locked)))
-        return self._written(finder, rows) if rows else None
+            finder.transactions.lock(targets(*self._written(locked)))
+        return self._written(rows) if rows else None
 
     def _referring(self, finder: Finder) -> set[Value]:
         """The shard keys of rows that refer to the values; more than `MOST_KEYS` stand for many."""
         child = self.link.child
-        texts = key_of(finder.gateway, child.table, child.table.shard_key).texts or ("''",)
+        texts = shard_key_of(child.table).texts or ("''",)
         parameters: list[object] = []
         condition = f"{child.among(self.values, parameters)} LIMIT {MOST_KEYS + 1}"
         queries = asking(
@@ -58,14 +58,14 @@ class Action:
         )
         return set(finder.rows(child.table, queries, parameters))
 
-    def _written(self, finder: Finder, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:
+    def _written(self, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:
         """rows: the shard keys of all that it changes, if they are known."""
         child, table = self.link.child, self.link.child.table
         parameters: list[object] = []
         is_few = len(self.values) <= FEW
         source, condition, news = self._listed(parameters) if is_few else self._joined(parameters)
         if rows is not None:
-            condition += f" AND {key_of(finder.gateway, table, table.shard_key).among(rows, parameters)}"
+            condition += f" AND {shard_key_of(table).among(rows, parameters)}"
         name = ".".join(map(quote_identifier, (table.schema, table.name)))
         if self.verb == "CASCADE" and not news:
             return Statement(

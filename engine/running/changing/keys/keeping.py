@@ -43,12 +43,12 @@ def keeping(
         return run()
     # A load has its shards alone: no writer begins anew, so that its rows need not be kept for that.
     is_load = all(target.change.only_inserts and target.keys is None for target in breaking)
-    with _working(context.connections.transactions, has_several=not is_load) as work:
+    with working(context.connections.transactions, has_several=not is_load) as work:
         return _Keeper(context, change, work).run(breaking, run)
 
 
 @contextmanager
-def _working(transactions: SessionTransactions, *, has_several: bool) -> Iterator[Work]:
+def working(transactions: SessionTransactions, *, has_several: bool = True) -> Iterator[Work]:
     """The work of the outermost statement, which is done when that has run.
 
     has_several: whether its transaction, if nobody began it, must be one that several statements can share.
@@ -62,6 +62,7 @@ def _working(transactions: SessionTransactions, *, has_several: bool) -> Iterato
     keys.work, transaction.implicit = work, is_implicit and not has_several
     try:
         yield work
+        transactions.held.bring()
         while work.actions:
             work.actions.popleft()()
         keys.check(work.checks)

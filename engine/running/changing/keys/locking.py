@@ -14,7 +14,7 @@ from dataclasses import replace
 from ....gateway.connections.write_target import PinnedKey, WriteTarget
 from ....gateway.keys.checks import LinkCheck
 from ....gateway.keys.finder import Finder, all_shards
-from ....gateway.keys.kept import KeptKeys, Unique, Value, key_of
+from ....gateway.keys.kept import KeptKeys, Unique, Value, shard_key_of
 from ....planner.unique_keys import named_values
 from ....sharding import CANNOT_TELL
 from ....sharding.keys import types_of
@@ -86,12 +86,10 @@ def _of_insert(finder: Finder, target: WriteTarget, sql: str, parameters: Parame
     named = _in_conflict(finder, target, parts, rows, parameters)
     if named is not None:
         return named
-    referred = [
-        (link, given and given.values(parameters)) for link in acting for given in [rows.given(link.child)]
-    ]
-    links = [
-        LinkCheck(finder, link, frozenset(values), are_gone=False) for link, values in referred if values
-    ]
+    links: list[LinkCheck] = []
+    for link in acting:
+        if (given := rows.given(link.child)) is not None and (values := given.values(parameters)):
+            links.append(LinkCheck(finder, link, frozenset(values), are_gone=False))
     if links:
         lock_with_parents(finder, [target], links)
     return target
@@ -169,7 +167,7 @@ def _rows_with(finder: Finder, unique: Unique, values: Collection[Value]) -> dic
     key, table = unique.key, unique.key.table
     if not values:
         return {}
-    placing, kinds = key_of(finder.gateway, table, table.shard_key), types_of(table.strategy.key)
+    placing, kinds = shard_key_of(table), types_of(table.strategy.key)
     parameters: list[object] = []
     condition = key.among(values, parameters)
     found: dict[Value, PinnedKey] = {}

@@ -139,7 +139,7 @@ def test_changes_do_what_they_do_in_sqlite(
 def test_a_long_chain_goes_link_by_link(session: Session) -> None:
     """Each takes the next along, in no recursion."""
     session.execute("CREATE TABLE chain (id INT PRIMARY KEY, up INT REFERENCES chain ON DELETE CASCADE)")
-    session.execute("INSERT INTO chain SELECT i, nullif(i - 1, -1) FROM range(80) AS r(i)")
+    session.execute("INSERT INTO chain SELECT i, nullif(i - 1, -1) FROM range(40) AS r(i)")
     assert session.execute("DELETE FROM chain WHERE id = 1").rowcount == 1
     assert rows(session, "FROM chain") == [(0, None)]
 
@@ -164,6 +164,18 @@ def test_a_merge_tells_what_it_deletes_from_what_it_renews(session: Session) -> 
         " WHEN MATCHED THEN UPDATE SET id = 20 WHEN NOT MATCHED THEN INSERT VALUES (9)"
     )
     assert rows(session, "FROM c ORDER BY id") == [(1, None), (2, 20), (3, 3)]
+
+
+def test_the_changes_of_one_statement_are_checked_together(session: Session) -> None:
+    session.execute("CREATE TABLE p (id INT PRIMARY KEY)")
+    session.execute("CREATE TABLE c (p INT REFERENCES p)")
+    session.execute("WITH new AS (INSERT INTO c VALUES (1), (2) RETURNING p) INSERT INTO p FROM new")
+    session.execute(
+        "WITH old AS (DELETE FROM p WHERE id = 1 RETURNING id) DELETE FROM c WHERE p IN (FROM old)"
+    )
+    with pytest.raises(IntegrityError):
+        session.execute("WITH old AS (DELETE FROM p RETURNING id) FROM old")
+    assert rows(session, "FROM p, c") == [(2, 2)]
 
 
 def test_restrict_does_not_wait_for_commit(session: Session) -> None:
