@@ -88,7 +88,9 @@ def _of_insert(finder: Finder, target: WriteTarget, sql: str, parameters: Parame
         return named
     links: list[LinkCheck] = []
     for link in acting:
-        if (given := rows.given(link.child)) is not None and (values := given.values(parameters)):
+        given = rows.given(link.child)
+        values = None if given is None else given.values(parameters)
+        if values:
             links.append(LinkCheck(finder, link, frozenset(values), are_gone=False))
     if links:
         lock_with_parents(finder, [target], links)
