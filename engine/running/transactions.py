@@ -93,6 +93,13 @@ _NOT_COMMITTED = Notice(
 )
 
 
+_NOT_UNDONE = Notice(
+    "changes of rows in attached databases were not undone: these are no part of the transaction",
+    sqlstate="01000",
+    severity="WARNING",
+)
+
+
 def _end(context: Context, chain: bool, verb: str) -> Result:
     """COMMIT or ROLLBACK. A COMMIT of a transaction that has failed is a ROLLBACK, and says so.
 
@@ -109,6 +116,12 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
         tag = "COMMIT" if transactions.commit() else "ROLLBACK"
         if tag == "ROLLBACK":  # Few programs look at it.
             context.notices.append(_NOT_COMMITTED)
+    if (
+        tag == "ROLLBACK"
+        and transactions.beside.has_lasting
+        and transaction.isolation is not Isolation.REPEATABLE_READ
+    ):
+        context.notices.append(_NOT_UNDONE)
     if chain:
         transactions.begin(transaction.isolation, read_only=transaction.read_only)
     return Result((), tag)

@@ -14,7 +14,6 @@ NOT_WHOLE = {
     "schemas_in_schemas": "the catalog on the disk has no schemas inside of schemas",
     "settings_checkpoint_with_own_changes": "CHECKPOINT goes on where the transaction's changes are not in its way",
     "settings_default_collation": "rows are placed by the bytes of their keys",
-    "temporary_rolled_back": "ROLLBACK leaves the rows of temporary tables",
     "transaction_attached": "attached databases take no part in transactions",
 }
 

@@ -17,13 +17,13 @@ from .key_checking import CheckingState
 @dataclass(frozen=True, slots=True)
 class Savepoint:
     """marks: by shard, how many operations its writer had recorded. level: how many the transaction had begun by then
-    (`defining.py`), made_beside: how many things it had made (`made_beside.py`).
+    (`defining.py`), beside: the mark of `Beside`.
     checks: the state of those that wait for COMMIT."""
 
     name: str
     marks: Mapping[int, int]
     level: int
-    made_beside: int
+    beside: int
     checks: CheckingState
 
 

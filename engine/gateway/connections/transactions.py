@@ -34,10 +34,10 @@ from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, rows_of
 from ...transactions.writer import ShardWriter
 from ..recording import note_phases
+from .beside import Beside
 from .defining import Defining
 from .held_rows import HeldRows
 from .key_checking import KeyChecking
-from .made_beside import MadeBeside
 from .preparing import Preparing
 from .savepoints import Savepoint, Savepoints
 from .snapshots import SessionSnapshots
@@ -82,7 +82,7 @@ class SessionTransactions:
         self.keys = KeyChecking(self)
         self.held = HeldRows(self)
         self.preparing = Preparing(self)
-        self.made_beside = MadeBeside()
+        self.beside = Beside()
         self.definitions = Defining(self, self._savepoints, before_commit)
         self.check_layout: Callable[[], None] = lambda: None
         """Raises if the statement that runs was planned for rows that have moved since."""
@@ -97,6 +97,7 @@ class SessionTransactions:
     def begin(self, isolation: Isolation, *, read_only: bool) -> Transaction:
         """BEGIN: the transaction that is open from now on."""
         invariant(self.current is None, "a transaction begins when none is open")
+        self.beside.has_lasting = False
         self.current = begun = self.shared.begin(self.session, isolation, read_only=read_only)
         return begun
 
@@ -272,7 +273,7 @@ class SessionTransactions:
         transaction = self._open()
         self.held.bring()
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
-        level, made = self.definitions.level, len(self.made_beside)
+        level, made = self.definitions.level, self.beside.mark()
         self._savepoints.add(Savepoint(name, marks, level, made, self.keys.state()))
 
     def release_savepoint(self, name: str) -> None:
@@ -287,13 +288,14 @@ class SessionTransactions:
         self.held.forget()
         self.keys.restore(savepoint.checks)
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
-        has_only_read = (self.definitions.level, marks) == (savepoint.level, savepoint.marks)
+        now = (self.definitions.level, marks, self.beside.mark())
+        has_only_read = now == (savepoint.level, savepoint.marks, savepoint.beside)
         if has_only_read and transaction.snapshot is not None and transaction.state is State.ACTIVE:
             return
         self.snapshots.let_go(keeps_changes=False)
         self.snapshots.end_reading()
         self.definitions.go_back(transaction, savepoint)
-        self.made_beside.drop(self._connections.gateway, savepoint.made_beside)
+        self.beside.undo(self._connections.gateway, savepoint.beside)
         for writer in transaction.writers.values():
             writer.forget_since(savepoint.marks.get(writer.number, 0))
             writer.base = None  # It begins anew.
@@ -483,5 +485,5 @@ class SessionTransactions:
         self.held.forget()
         self.snapshots.release(verb)
         if verb == "ROLLBACK":
-            self.made_beside.drop(self._connections.gateway)
-        self.made_beside.clear()
+            self.beside.undo(self._connections.gateway)
+        self.beside.forget(self._connections.gateway)

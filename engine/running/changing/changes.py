@@ -17,7 +17,7 @@ from ...types import Parameters
 from ..context import Context
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
-from .temporary import is_about_temporary
+from .temporary import is_about_temporary, note_change
 
 if TYPE_CHECKING:
     from ...gateway.connections.write_target import WriteTarget
@@ -108,6 +108,8 @@ def _run(
             _lock_read(context, sql, targets)
         context.connections.transactions.lock(targets)
         table = targets[0].table if targets else None
+        if table is None:
+            note_change(context, sql)
         exact = context.connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
 
         def run() -> Result:

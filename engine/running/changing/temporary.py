@@ -140,6 +140,18 @@ def is_about_temporary(context: Context, sql: str) -> bool:
     )
 
 
+def note_change(context: Context, sql: str) -> None:
+    """Tell the open transaction if a change is of a temporary or an attached table. Raises errors.Error."""
+    connections = context.connections
+    has_any = context.temporaries or context.gateway.has_foreign_functions
+    if not has_any or connections.transactions.explicit is None or (name := name_of_target(sql)) is None:
+        return
+    if is_about_temporary(context, sql):
+        connections.transactions.beside.keep_rows(connections.gateway, name[-1])
+    elif context.gateway.is_elsewhere(name):
+        connections.transactions.beside.has_lasting = True
+
+
 def run_hidden(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
     """Run a statement for which `hides` says yes; None if it means the same without. Raises errors.Error."""
     sql = statement.text
@@ -151,6 +163,8 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
         raise unclear()
     if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(context, sql):
         verb = statement.kind.value.upper()
+        if statement.kind in (*_CHANGES, StatementKind.TRUNCATE, StatementKind.COPY_FROM):
+            note_change(context, sql)
         if statement.kind not in _CHANGES:
             duck.execute(connection, sql, parameters)
             return Result((), verb)

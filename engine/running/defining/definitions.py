@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from ...errors import Notice
-from ...gateway.connections.made_beside import KINDS
+from ...gateway.connections.beside import KINDS, OUR_OWN
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.lexer import significant
@@ -23,8 +23,6 @@ from ..reading.row_numbers import created_with_rowids
 _MAKING = frozenset(
     {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
 )
-_OUR_OWN = ("duckraft_", "__duckraft_")
-"""How the names of tables begin that a statement makes for itself, and drops."""
 _STAYS = Notice(
     "ROLLBACK does not undo this: attached databases are no part of the transaction",
     sqlstate="01000",
@@ -84,17 +82,17 @@ def _is_beside(context: Context, statement: Statement) -> bool:
 
 
 def _run_beside(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
-    """Run such a statement inside a transaction, whose ROLLBACK drops what it makes, and undoes nothing else."""
+    """Run such a statement inside a transaction, whose ROLLBACK drops what it makes; other definitions stay."""
     connections, name = context.connections, (name_of_target(statement.text) or ("",))[-1]
     if statement.kind is StatementKind.CREATE_TABLE:
         run = partial(seeing_own, context, statement.text, run)
-    if name.startswith(_OUR_OWN):
+    if name.startswith(OUR_OWN):
         return run()
-    if statement.kind in _MAKING and statement.object_kind in KINDS:
-        with connections.transactions.made_beside.making(connections.gateway, statement.object_kind, name):
-            return run()
-    result = run()
-    if not statement.is_temporary and not is_about_temporary(context, statement.text):
+    kind = statement.object_kind if statement.kind in _MAKING else ""
+    is_temporary = statement.is_temporary or is_about_temporary(context, statement.text)
+    with connections.transactions.beside.defining(connections.gateway, kind, name):
+        result = run()
+    if kind not in KINDS and not is_temporary:
         context.notices.append(_STAYS)
     return result
 

@@ -208,3 +208,34 @@ def test_what_it_has_made_beside_the_database_goes_with_it(session: Session, lev
     session.database.gateway.instance.execute("CREATE OR REPLACE TABLE side.e AS SELECT 'of another'")
     run(session, "ROLLBACK")
     assert rows(session, listed) == [("c",), ("e",)]
+
+
+@pytest.mark.parametrize("level", LEVELS)
+def test_temporary_tables_get_their_rows_back(database: Database, level: str) -> None:
+    session, begin, asked = (
+        database.session(),
+        f"BEGIN ISOLATION LEVEL {level}",
+        "SELECT a, b FROM t ORDER BY a",
+    )
+    run(
+        session,
+        "CREATE TEMP TABLE t (a INTEGER PRIMARY KEY, b AS (a * 2))",
+        begin,
+        "INSERT INTO t VALUES (1)",
+        "COMMIT",
+    )
+    run(session, begin, "UPDATE t SET a = 2", "INSERT INTO t VALUES (1)")
+    if level != "REPEATABLE READ":
+        run(session, "SAVEPOINT s", "TRUNCATE t", "ROLLBACK TO s")
+    assert rows(session, asked) == [(1, 2), (2, 4)]
+    assert error_of(session, "INSERT INTO t VALUES (2)").sqlstate == "23505"
+    run(session, "ROLLBACK")
+    assert rows(session, asked) == [(1, 2)]
+    assert rows(session, "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary") == [("t",)]
+
+
+def test_rollback_tells_that_attached_rows_stay(database: Database) -> None:
+    session = database.session()
+    run(session, "ATTACH ':memory:' AS side", "CREATE TABLE side.t (a INTEGER)")
+    run(session, "BEGIN", "INSERT INTO side.t VALUES (1)", "ROLLBACK")
+    assert ["not undone" in notice.message for notice in session.take_notices()] == [True]
