@@ -34,6 +34,9 @@ class Check(Protocol):
     def together(self, other: Self) -> Self:
         """A check for both."""
 
+    def outlasting(self, is_affected: Callable[[str], bool]) -> Self | None:
+        """The same for rows that are committed by then; None if a table of it, by its name, is affected."""
+
     def run(self) -> None:
         """Raise IntegrityError if the key does not hold."""
 
@@ -119,6 +122,16 @@ class KeyChecking:
             self._transactions.held.bring()
         for check in checks:
             check.run()
+
+    def before_definition(self, is_affected: Callable[[str], bool]) -> None:
+        """Check what cannot wait beyond a definition, which may affect tables of some names. Raises errors.Error."""
+        waiting: dict[Hashable, Check] = {}
+        for about, check in self._state.waiting.items():
+            if (later := check.outlasting(is_affected)) is None:
+                check.run()
+            else:
+                waiting[about] = later
+        self._state = CheckingState(waiting, self._state.modes)
 
     def state(self) -> CheckingState:
         """What `restore` takes, for a savepoint."""

@@ -11,7 +11,7 @@ Leaves to others: which values a statement has changed (`running/changing/keys/`
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass, replace
 
 from ...errors import IntegrityError, Violated
@@ -59,6 +59,10 @@ class UniqueCheck:
         placed = None if self.placed is None or other.placed is None else self.placed + other.placed
         is_few = placed is not None and len(placed) <= FEW
         return replace(self, placed=placed if is_few else None, loaded=None)
+
+    def outlasting(self, is_affected: Callable[[str], bool]) -> UniqueCheck | None:
+        """As in `Check`."""
+        return None if is_affected(self.unique.key.table.name) else replace(self, loaded=None)
 
     def run(self) -> None:
         """Raise IntegrityError if two rows have one of the values."""
@@ -111,6 +115,7 @@ class LinkCheck:
     """Values have come to the child of a foreign key or, if `are_gone`, left its parent. values: None for many.
 
     only_new: whether all are in rows that the transaction has inserted. is_restricted: whether it must not wait.
+    is_anywhere: whether the rows may be on other shards than those of the transaction's writers.
     """
 
     finder: Finder
@@ -119,6 +124,7 @@ class LinkCheck:
     are_gone: bool
     only_new: bool = False
     is_restricted: bool = False
+    is_anywhere: bool = False
 
     @property
     def about(self) -> Hashable:
@@ -143,7 +149,14 @@ class LinkCheck:
         """A check for both."""
         values = None if self.values is None or other.values is None else self.values | other.values
         is_few = values is not None and len(values) <= FEW
-        return replace(self, values=values if is_few else None, only_new=self.only_new and other.only_new)
+        only_new, is_anywhere = self.only_new and other.only_new, self.is_anywhere or other.is_anywhere
+        return replace(self, values=values if is_few else None, only_new=only_new, is_anywhere=is_anywhere)
+
+    def outlasting(self, is_affected: Callable[[str], bool]) -> LinkCheck | None:
+        """As in `Check`."""
+        if is_affected(self.link.child.table.name) or is_affected(self.link.parent.table.name):
+            return None
+        return replace(self, only_new=False, is_anywhere=True)
 
     def lock(self) -> None:
         """Raises as locks do."""
@@ -178,7 +191,7 @@ class LinkCheck:
         if self.values is not None and link.by_value:
             missing = self.values.difference(finder.count(link.parent, self.values))
             orphan = min(finder.count(link.child, missing), default=None)
-        elif self.are_gone:
+        elif self.are_gone or self.is_anywhere:
             orphan = _any_orphan(finder, link, all_shards(link.child.table))
         else:
             orphan = _any_orphan(finder, link, finder.written(link.child.table), only_new=self.only_new)
