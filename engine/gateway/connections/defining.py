@@ -107,10 +107,10 @@ class Defining:
         own = self._transactions
         own.shared.locks.acquire(transaction.id, resource, mode, timeout_s=own.lock_timeout_s)
 
-    def lock(self, transaction: Transaction) -> None:
-        """Have the catalog alone, and all that the transaction has written checked and at its writers.
+    def lock(self, transaction: Transaction, is_affected: Callable[[str], bool]) -> None:
+        """Have the catalog alone, and all that the transaction has written at its writers. Raises errors.Error.
 
-        Raises errors.Error.
+        is_affected: tells by their names the tables whose deferred keys have to be checked now.
         """
         own = self._transactions
         transaction.check_may_write("changes of definitions")
@@ -123,8 +123,8 @@ class Defining:
             transaction.unseen |= tables_of(own.shared.snapshots.changed_since(transaction.snapshot))
         own.snapshots.let_go()
         own.held.bring()
+        own.keys.before_definition(is_affected)
         if transaction.has_written:
-            own.keys.finish()
             self._before_commit()
 
     def written(self, transaction: Transaction) -> frozenset[tuple[str, str]]:

@@ -125,7 +125,7 @@ class SessionTransactions:
         return True
 
     def _finish_checks(self, transaction: Transaction) -> None:
-        if transaction.has_written:
+        if transaction.has_written or transaction.defines:
             self.keys.finish()
             self._before_commit()
 

@@ -72,16 +72,20 @@ class Blueprint:
         return cls(table_from_json(values[0]), *values[1:])
 
 
-def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
-    """That of a table of this database. Raises errors.Error."""
+def blueprint_of(connection: duck.Connection, table: Table, *, for_its_shards: bool = False) -> Blueprint:
+    """That of a table of this database. Raises errors.Error.
+
+    for_its_shards: with what stands for sequences there, in the place of what a user has written.
+    """
     text = text_of(connection, table)
     if text is None:
         raise InternalError(f'"{table.name}" is in the catalog, and not on its first shard')
+    columns_sql = _behind_name(text, "TABLE")
     shape: Shape = shape_on(connection, table.placements[0], table.schema, table.name)
     indexes = sorted(indexes_of(connection, table), key=lambda index: index.name)
     return Blueprint(
         table,
-        from_groups(at_gateway(_behind_name(text, "TABLE"))),
+        columns_sql if for_its_shards else from_groups(at_gateway(columns_sql)),
         tuple((one.name, one.is_unique, _behind_name(one.sql, "ON"), one.comment) for one in indexes),
         tuple(sorted(comments_of(connection, table).items())),
         shape.keys,

@@ -6,6 +6,8 @@ beside other ways to the same row, several rows for one ON CONFLICT.
 
 from __future__ import annotations
 
+import re
+
 from .making import VALUES, Maker
 from .references import Step
 
@@ -115,4 +117,7 @@ class KeyMaker(Maker):
             *(f"ALTER TABLE {table} DROP COLUMN {name}" for name in self.tables[table][len(_COLUMNS) :][:1]),
             *[f"DROP TABLE {table}"] * (not children),
         ]
+        if self.reference.rows("PRAGMA foreign_key_check"):
+            # While a deferred key is broken, PostgreSQL refuses to take anything from its tables, and so does duckraft.
+            steps = [step for step in steps if not re.search("RENAME|DROP (COLUMN|TABLE)", step)]
         return self.random.choice(steps)

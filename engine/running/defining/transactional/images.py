@@ -22,7 +22,6 @@ from ....gateway.gateway import Gateway
 from ....gateway.names import full_type_names
 from ....shards.definitions import children_of, tables_beginning
 from ....shards.names import schema_on, table_on, use_shard
-from ....sql.sequences import on_shards
 from ....storage import duck
 from ....types import quote_identifier
 from ..blueprints import Blueprint, blueprint_of
@@ -80,7 +79,9 @@ def is_as_taken(gateway: Gateway, image: Image, table: Table) -> bool:
     if image.copy:
         return False
     with gateway.asking() as connection:
-        return blueprint_of(connection, table).statements("") == _blueprint(image).statements("")
+        return blueprint_of(connection, table, for_its_shards=True).statements("") == _blueprint(
+            image
+        ).statements("")
 
 
 def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int, str]]:
@@ -129,7 +130,7 @@ def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[in
 def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
     """The blueprint of a table, and the tables to which foreign keys of DuckDB's link it. Raises errors.Error."""
     with gateway.asking() as connection:
-        blueprint = blueprint_of(connection, table)
+        blueprint = blueprint_of(connection, table, for_its_shards=True)
         if table.name.lower() in blueprint.parents:
             raise _no_way_back(table, "It refers to itself by a foreign key that DuckDB keeps.")
         if not blueprint.parents:
@@ -169,7 +170,7 @@ def _no_way_back(table: Table, why: str) -> NotSupportedError:
 
 def _making(gateway: Gateway, blueprint: Blueprint, schema: str) -> list[str]:
     """What makes a schema of a shard, then the table in it, then all else of that."""
-    statements = (full_type_names(gateway, on_shards(sql)) for sql in blueprint.statements(schema))
+    statements = (full_type_names(gateway, sql) for sql in blueprint.statements(schema))
     return [f"CREATE SCHEMA IF NOT EXISTS {schema}", *statements]
 
 

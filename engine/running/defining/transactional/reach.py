@@ -5,7 +5,10 @@ Leaves to others: tables that are dropped or replaced, which show in the catalog
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ....catalog.model import Definition, Table
+from ....gateway.connections.reach import sayer
 from ....gateway.gateway import Gateway
 from ....shards.definitions import owners_of_index
 from ....sql.classify import StatementKind
@@ -45,6 +48,19 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
     ):
         return [], False
     return [table], statement.kind is StatementKind.ALTER and not _loses_nothing(statement.text)
+
+
+def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], bool]:
+    """What tells by its name whether a table may have other keys, columns or shards behind a statement."""
+    words = {lexeme.upper for lexeme in significant(statement.text)}
+    if statement.kind is StatementKind.DROP and statement.object_kind != "TABLE" and "CASCADE" in words:
+        return lambda _: True
+    keeps_keys = statement.kind is StatementKind.ALTER and _loses_nothing(statement.text)
+    if keeps_keys and not words & {"PRIMARY", "DROP", "RENAME"}:
+        return lambda _: False
+    if statement.kind in (StatementKind.ALTER, StatementKind.DROP) or statement.or_replace:
+        return sayer(statement.text, gateway.catalog)
+    return lambda _: False
 
 
 def _loses_nothing(sql: str) -> bool:

@@ -24,7 +24,7 @@ from ....transactions.transaction import Transaction
 from ...context import Context
 from ...uncommitted import check_seen
 from .images import with_images
-from .reach import changed_by
+from .reach import changed_by, keys_affected_by
 from .undoing import CatalogUndo, uncommitted_of
 
 
@@ -33,7 +33,7 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
     """While a statement of an open transaction changes definitions, with the write lock. Raises errors.Error."""
     gateway, defining = context.gateway, context.connections.transactions.definitions
     gateway.transactions.definitions = undo = gateway.shared(CatalogUndo)
-    defining.lock(transaction)
+    defining.lock(transaction, keys_affected_by(gateway, statement))
     if transaction.unseen:
         check_seen(context, transaction, statement)
     with gateway.write_lock:

@@ -163,10 +163,17 @@ def test_owners_and_grants_come_back_and_roles_stay(database: Database, session:
     assert (list(access.owners.values()), sorted(access.roles)) == (["ada"], ["ada", "eve"])
 
 
-def test_deferred_keys_are_checked_before_a_definition(session: Session) -> None:
-    run(session, "CREATE TABLE late (kind VARCHAR REFERENCES kinds DEFERRABLE INITIALLY DEFERRED) REFERENCE")
-    run(session, "BEGIN", "INSERT INTO late VALUES ('z')")
-    assert error_of(session, "CREATE TABLE t (a INTEGER)").sqlstate == "23503"
+@pytest.mark.parametrize("count", [1, 3000])
+def test_deferred_keys_wait_beyond_definitions_that_leave_them(session: Session, count: int) -> None:
+    run(session, "CREATE TABLE late (item INTEGER REFERENCES shop.items DEFERRABLE INITIALLY DEFERRED)")
+    begin = ["BEGIN", f"INSERT INTO late SELECT 100 + i FROM range({count}) t(i)"]
+    defining = ["DROP TABLE things", "ALTER TABLE late ADD x INTEGER", "CREATE INDEX i ON late (x)"]
+    for last in ("COMMIT", "ALTER TABLE late RENAME TO later"):
+        run(session, *begin, *defining)
+        assert error_of(session, last).sqlstate == "23503"
+        run(session, *["ROLLBACK"] * session.in_transaction)
+    run(session, *begin, *defining, "INSERT INTO shop.items SELECT item, 0 FROM late", "COMMIT")
+    assert rows(session, "SELECT count(*) FROM late JOIN shop.items ON id = item") == [(count,)]
 
 
 def test_export_has_what_the_transaction_sees(session: Session, tmp_path: Path) -> None:

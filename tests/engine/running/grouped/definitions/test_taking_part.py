@@ -105,3 +105,10 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
         committing.settle_group(sessions_of(other.context), one, 0) for one in ("north", "west", HOME)
     ] == [1] * 3
     assert seen(other, groups) == (after if is_decided else before)
+
+
+def test_a_default_draws_from_its_sequence_as_before(session: Session) -> None:
+    columns = "(id INTEGER PRIMARY KEY DEFAULT nextval('s'), m INTEGER)"
+    run(session, "CREATE SEQUENCE s", f"CREATE TABLE a {columns} SHARD BY HASH (id) ON GROUPS (east, west)")
+    run(session, "BEGIN", "ALTER TABLE a DROP COLUMN m", "ROLLBACK", "INSERT INTO a (m) VALUES (7)")
+    assert rows(session, "FROM a") == [(1, 7)]
