@@ -242,7 +242,13 @@ def machine_paths(file: File) -> Iterator[str]:
 def unqualified_catalog(file: File) -> Iterator[str]:
     """SQL of our own asks DuckDB's catalog by its full name: in a session the short one shows the user's tables."""
     # These ask for the user's tables on purpose.
-    shows_users = file.place.stem in {"user_catalog", "outline", "sqlalchemy_reflection", "showing", "temporaries"}
+    shows_users = file.place.stem in {
+        "user_catalog",
+        "outline",
+        "sqlalchemy_reflection",
+        "showing",
+        "temporaries",
+    }
     shows_users |= "pg_catalog" in file.place.parts
     if file.package == "engine" and not shows_users:
         yield from file.lines_with(r"(?:FROM|JOIN) (?:duckdb_|pragma_database)\w+\(")
