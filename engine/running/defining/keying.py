@@ -1,7 +1,7 @@
 """ALTER TABLE … ADD PRIMARY KEY to a table without a shard key: it gets one, and its rows go where that says.
 
-A table that is spread evenly can keep no key unique, since equal keys may be on different shards. With a primary key it
-becomes what CREATE TABLE would have made of it: sharded by the hash of that key.
+With a primary key, a table that is spread evenly becomes what CREATE TABLE would have made of it: sharded by the hash
+of that key, so that each shard keeps it, and rows are found by it.
 Promises: the statement makes the table anew beside the old one (`tables.py`), so that it happens or does not, whatever
 fails.
 Leaves to others: tables with a shard key, whose shards get the statement as it is (`alter.py`).
@@ -26,7 +26,7 @@ def add_primary_key(
     """Run an ALTER that adds a primary key to a table that is spread evenly. Returns whether it was one.
 
     rest: what stands behind the table's name. Raises errors.Error. A table that has what would not come along (indexes,
-    foreign keys, generated columns, defaults that draw from a sequence) is left to those who refuse it.
+    foreign keys, generated columns, defaults that draw from a sequence) stays where it is (`altered_keys.py`).
     """
     words = [lexeme.upper for lexeme in rest]
     start = 3 if words[:2] == ["ADD", "CONSTRAINT"] else 1

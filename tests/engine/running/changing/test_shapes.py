@@ -117,11 +117,18 @@ def test_a_shape_is_forgotten_when_definitions_change(session: Session, shapes: 
     assert after.row is None
 
 
-def test_a_table_with_foreign_keys_has_no_known_shapes(session: Session, shapes: WriteShapes) -> None:
+def test_of_changes_that_can_break_a_key_only_inserts_of_constants_are_known(
+    session: Session, shapes: WriteShapes
+) -> None:
     session.execute("CREATE TABLE child (k BIGINT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
-    for sql in ("INSERT INTO child VALUES (?)", "DELETE FROM t WHERE k = ?"):
+    for sql, is_known in (
+        ("INSERT INTO child VALUES (?)", True),
+        ("DELETE FROM child WHERE k = ?", True),
+        ("INSERT INTO child VALUES (?), (1)", False),
+        ("DELETE FROM t WHERE k = ?", False),
+    ):
         shapes.learn(sql, [1])
-        assert shapes.find(sql, [1]) is None
+        assert (shapes.find(sql, [1]) is not None) == is_known
 
 
 def test_only_so_many_shapes_are_kept(database: Database) -> None:

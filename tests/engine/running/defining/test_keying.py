@@ -71,11 +71,12 @@ def test_equal_keys_leave_the_table_as_it_was() -> None:
         ],
     ],
 )
-def test_what_would_not_come_along_is_refused(before: list[str]) -> None:
+def test_a_table_with_what_would_not_come_along_gets_its_key_where_it_is(before: list[str]) -> None:
     with Database.open(None) as database, database.session() as session:
         session.execute(_TABLE)
         for sql in before:
             session.execute(sql)
-        with pytest.raises(Error):
-            session.execute("ALTER TABLE t ADD PRIMARY KEY (a)")
+        session.execute("ALTER TABLE t ADD PRIMARY KEY (a)")
+        with pytest.raises(Error, match="violates primary key"):
+            session.execute("INSERT INTO t (a) VALUES (777), (777)")
         assert _shown(session)[0] == "SHARD BY EVENLY SHARDS 3"
