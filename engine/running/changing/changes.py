@@ -28,7 +28,8 @@ _RUN_NOTHING = frozenset({StatementKind.PREPARED, StatementKind.CREATE_DEFINITIO
 
 def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM, with the triggers that it fires."""
-    from .events import has_triggers  # Late, as all of these: they need the planner.
+    from .drawn_values import keys_drawn  # Late, as all of these: they need the planner.
+    from .events import has_triggers
     from .shapes import WriteShapes
 
     sql = statement.text
@@ -37,7 +38,8 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
         transaction.check_may_write(statement.kind.value.upper())
         context.connections.transactions.lock_catalog()
         if not has_triggers(context.gateway, statement):
-            result = _run(context, statement, parameters)
+            with keys_drawn(context, statement) as keyed:
+                result = _run(context, keyed, parameters)
             if not context.has_own_macros:
                 context.gateway.shared(WriteShapes).learn(sql, parameters)
             return result
@@ -78,8 +80,11 @@ def step(
     old_rows: str = "",
 ) -> Result:
     """Run one of several changes of a statement, as `steps.Step` says."""
+    from .drawn_values import keys_drawn
+
     fill_system_tables(context.gateway, statement.text)
-    return _run(context, statement, parameters, wants, old_rows)
+    with keys_drawn(context, statement) as keyed:
+        return _run(context, keyed, parameters, wants, old_rows)
 
 
 def _run(

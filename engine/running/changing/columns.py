@@ -1,6 +1,6 @@
 """What a change needs to know of a table's columns, as DuckDB has them on the shards: defaults, generated ones.
 
-Promises: the truth of the shards, asked for each time; the catalog's copy of the columns has neither.
+Promises: the truth of the shards, asked for anew whenever a table has changed; the catalog's copy of the columns has neither.
 """
 
 from __future__ import annotations
@@ -45,7 +45,29 @@ def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
 
 def described_columns(gateway: Gateway, table: Table, defined: str = "") -> Described:
     """All columns of a table. defined: the full name of what has its definition, if that is not its first shard."""
-    defined = defined or shard_table(table, 0)
+    catalog = gateway.catalog
+    if defined or catalog.pending is not None or catalog.tables.get(table.key) is not table:
+        return _described(gateway, table, defined or shard_table(table, 0))
+    kept = gateway.shared(_Kept)
+    if kept.known[0] is not catalog.tables:
+        kept.known = (catalog.tables, {})
+    tables, known = kept.known
+    found = known.get(table.key) if tables is catalog.tables else None
+    if found is None:
+        found = _described(gateway, table, shard_table(table, 0))
+        if tables is catalog.tables:
+            known[table.key] = found
+    return found
+
+
+class _Kept:
+    """What is known of the tables of one catalog: an INSERT asks four times, and each would take a millisecond."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        self.known: tuple[object, dict[tuple[str, str], Described]] = (None, {})
+
+
+def _described(gateway: Gateway, table: Table, defined: str) -> Described:
     with gateway.asking(about_rows=False) as connection:
         described = duck.rows(connection, f"DESCRIBE {defined}")
         generated = generated_columns(connection, defined, described)

@@ -11,6 +11,7 @@ from ...catalog.model import Table
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...sql.determinism import is_replayable, is_replayable_expression, mentions_time_zone, without_instants
+from ...sql.insert import parse_insert
 from ...sql.lexer import significant
 from ...storage.settings import Settings, without_time
 from ...types import Parameters
@@ -30,7 +31,13 @@ def may_run_again(gateway: Gateway, table: Table, text: str) -> bool:
         return False
     words = {lexeme.upper for lexeme in significant(text)}
     uses_defaults = "INSERT" in words or "DEFAULT" in words
-    return not uses_defaults or not unsteady_defaults(gateway, insertable_columns(gateway, table))
+    unsteady = (
+        unsteady_defaults(gateway, insertable_columns(gateway, table)) if uses_defaults else frozenset()
+    )
+    parts = parse_insert(text) if unsteady and "DEFAULT" not in words else None
+    if parts is None or not parts.is_values or parts.by_name or parts.resolves:
+        return not unsteady
+    return parts.columns is None or {*map(str.lower, unsteady)} <= {*map(str.lower, parts.columns)}
 
 
 def unsteady_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozenset[str]:

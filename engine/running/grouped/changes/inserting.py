@@ -33,6 +33,7 @@ from ...changing.columns import Described, described_columns
 from ...changing.conflict import moving_conflict
 from ...changing.copying import copied_rows
 from ...changing.dealt import MOST_ROWS
+from ...changing.drawn_values import left_to_sequences
 from ...changing.given_rows import STAGING, cast_query, given_columns, staging, with_names
 from ...changing.insert import keys_of_values
 from ...changing.rejected_lines import telling_rejects
@@ -43,7 +44,7 @@ from ..connections.sessions import GroupSessions
 from .changing import Done, begin, change_in, check_steady
 from .known_inserts import KnownInserts
 from .loading import GroupLoad, Turns, load
-from .numbering import check_may_draw, left_to_sequences, numbered, with_values, without_defaults
+from .numbering import check_may_draw, numbered, with_values, without_defaults
 
 
 def insert(

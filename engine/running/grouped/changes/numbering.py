@@ -8,21 +8,20 @@ Leaves to others: the rows (`inserting.py`), that no value is given twice (`gate
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ....errors import NotSupportedError
 from ....gateway.connections.transport import arrived, leaving
-from ....sql.lexer import Kind
 from ....sql.parameters import parameters_in
-from ....sql.reader import Reader
 from ....sql.sequences import draws
 from ....storage import duck
 from ....storage.arriving import arriving
-from ....types import Column, Parameters, quote_identifier, quote_string
+from ....types import Column, Parameters, quote_identifier
+from ...changing.drawn_values import left_to_sequences, listed
 from ..connections.home import is_primary
 from .feeding import answer
 
@@ -33,8 +32,6 @@ if TYPE_CHECKING:
     from .loading import GroupLoad
 
 _ROWS, _NUMBERS, _ARRIVING = "temp.__duckraft_rows", "temp.__duckraft_numbers", "duckraft arriving"
-_Drawn = tuple[str, str]
-"""An expression that draws, and the type of the column that gets its value."""
 
 
 def check_may_draw(context: Context, sql: str) -> None:
@@ -46,93 +43,23 @@ def check_may_draw(context: Context, sql: str) -> None:
         )
 
 
-def left_to_sequences(described: Described, named: Sequence[str] | None) -> list[Insertable]:
-    """The columns beside those named whose defaults draw. named: None for all."""
-    if named is None:
-        return []
-    folded = {name.lower() for name in named}
-    return [one for one in described.insertable if _draws(one) and one.column.name.lower() not in folded]
-
-
-def _draws(column: Insertable) -> bool:
-    return column.default is not None and draws(column.default)
-
-
 def with_values(context: Context, described: Described, parts: InsertParts, text: str) -> str:
     """An INSERT of VALUES with literals in the place of what draws, and for the columns that it leaves to sequences.
 
     text: with numbered parameters. Raises errors.Error.
     """
-    if not draws(parts.body) and not any(map(_draws, described.insertable)):
+    if not draws(parts.body) and not left_to_sequences(described, ()):
         return text
-    reader = Reader(parts.body)
-    at = reader.find(0, "VALUES") or 0
-    is_default = reader.word(at - 1) == "DEFAULT"
-    named = () if is_default else parts.columns
-    omitted = left_to_sequences(described, named)
-    known = {one.column.name.lower(): one for one in described.insertable}
-    columns = described.insertable if named is None else [known.get(name.lower()) for name in named]
-    listed = [[]] if is_default else _listed_rows(reader, at + 1)
-    if listed is None or parts.by_name or any(len(row) != len(columns) for row in listed):
+    found = listed(described, parts)
+    if found is None:
         check_may_draw(context, " ".join(one.default or "" for one in described.insertable))
         return text  # Most likely it is wrong, and DuckDB tells how.
-    rows = [
-        [
-            *(_item(reader, span, column) for span, column in zip(row, columns, strict=True)),
-            *map(_default, omitted),
-        ]
-        for row in listed
-    ]
-    counts = Counter(item for row in rows for item in row if not isinstance(item, str))
-    if not counts:
-        return text
-    literals = {drawn: _literals(context, drawn, count) for drawn, count in counts.items()}
-    values = (
-        ", ".join(item if isinstance(item, str) else next(literals[item]) for item in row) for row in rows
-    )
-    body = f"VALUES ({'), ('.join(values)})"
-    if named is not None:
-        body = f"({', '.join(map(quote_identifier, [*named, *(one.column.name for one in omitted)]))}) {body}"
-    return f"{text[: parts.body_start]} {body}{text[parts.body_start + len(parts.body) :]}"
+    return found.written(parts, text, partial(_column, context))
 
 
-def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | None:
-    """The spans of the values of each row; None if there is anything but rows."""
-    spans = reader.listed(start, reader.end)
-    if any(reader.symbol(first) != "(" or reader.closing(first) != last - 1 for first, last in spans):
-        return None
-    return [reader.listed(first + 1, last - 1) for first, last in spans]
-
-
-def _item(reader: Reader, span: tuple[int, int], column: Insertable | None) -> str | _Drawn:
-    """A value of a row as it is written, or what is to be drawn for it."""
-    piece = reader.piece(*span)
-    written = "" if piece is None else piece.text
-    if column is None:
-        return written
-    if written.upper() == "DEFAULT":
-        return _default(column) if _draws(column) else written
-    has_parameters = any(lexeme.kind is Kind.PARAMETER for lexeme in reader.lexemes[slice(*span)])
-    is_call = any(lexeme.kind is Kind.WORD and draws(lexeme.text) for lexeme in reader.lexemes[slice(*span)])
-    return (written, column.column.type) if is_call and not has_parameters else written
-
-
-def _default(column: Insertable) -> _Drawn:
-    return column.default or "NULL", column.column.type
-
-
-def _literals(context: Context, drawn: _Drawn, count: int) -> Iterator[str]:
-    """So many values of an expression. Raises errors.Error."""
-    expression, kind = drawn
-    query = f"SELECT CAST(CAST(({expression}) AS {kind}) AS VARCHAR) FROM range({count})"
+def _column(context: Context, query: str) -> list[str | None]:
     with closing(answer(context, query, None)) as result:
-        texts = result.fetch_arrow_table().column(0).to_pylist()
-    # A bare number tells the group of its row at once.
-    is_number = kind.endswith(("INT", "INTEGER"))
-    return iter(
-        "NULL" if text is None else text if is_number else f"CAST({quote_string(text)} AS {kind})"
-        for text in texts
-    )
+        return list(result.fetch_arrow_table().column(0).to_pylist())
 
 
 def without_defaults(described: Described, omitted: Sequence[Insertable]) -> Described:

@@ -250,9 +250,11 @@ def test_temporary_tables_are_of_this_node_and_their_rows_go_where_they_are_need
     assert rows(replica, "SELECT count(*) FROM t JOIN own USING (id)") == [(3,)]
     replica.execute("CREATE TEMP TABLE seen AS SELECT id FROM t")
     replica.execute("INSERT INTO own SELECT id * 100, n FROM t WHERE id = 11")
-    replica.execute("ROLLBACK")
     assert rows(replica, "FROM seen ORDER BY id") == [(11,), (12,), (13,)]
     assert rows(replica, "SELECT max(id) FROM own") == [(1100,)]
+    replica.execute("ROLLBACK")
+    assert error_of(replica, "FROM seen").sqlstate == "42P01"
+    assert rows(replica, "SELECT max(id) FROM own") == [(13,)]
     assert at_primary(node, "SELECT count(*) FROM duckdb_tables() WHERE temporary") == [(0,)]
     replica.execute("CREATE TEMP VIEW looked AS FROM own")
     assert error_of(replica, "DELETE FROM t USING looked WHERE looked.id = t.id").sqlstate == "0A000"
