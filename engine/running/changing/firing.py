@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
 from ...catalog.triggers import Trigger
-from ...errors import Error, NotSupportedError, ProgrammingError
+from ...errors import Error, Notice, NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed, at_position, check
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
@@ -157,11 +157,20 @@ class _Steps:
 
     def _begin(self, statement: Statement) -> list[Event]:
         """Fire the triggers that come before a change."""
-        events = events_of(self.context.gateway, statement)
+        events = [self._in_chain(event) for event in events_of(self.context.gateway, statement)]
         for event in events:
             event.check(self.chain)
             self._fire(event, "BEFORE")
         return events
+
+    def _in_chain(self, event: Event) -> Event:
+        """As in DuckDB, a chain that comes back to a table by another event fires nothing more there."""
+        is_back = any(one.table[1:] == event.table.key for one in self.chain)
+        if not is_back or not event.triggers or any(one in self.chain for one in event.triggers):
+            return event
+        told = f"{event.triggers[0]} is not fired: a trigger of the same table has led to this change"
+        self.context.notices.append(Notice(told, sqlstate="01000", severity="WARNING"))
+        return replace(event, triggers=())
 
     def _passing(self, event: Event, parameters: Parameters) -> tuple[str, int]:
         """Run a change and the triggers after it: a table with the rows that it has written or deleted; their count."""

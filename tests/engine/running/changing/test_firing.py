@@ -181,7 +181,8 @@ def test_a_chain_may_come_back_to_a_table_for_another_event(session: Session) ->
     assert rows(session, "FROM t") == [(7, 7)]
     run(session, "CREATE TABLE u AS SELECT 1 AS id", "CREATE TRIGGER h AFTER INSERT ON t DELETE FROM u")
     run(session, "DELETE FROM t")
-    assert rows(session, "FROM u") == []
+    assert rows(session, "FROM u") == [(1,)]  # As in DuckDB.
+    assert ['"h"' in notice.message for notice in session.take_notices()] == [True]
 
 
 def test_a_temporary_table_does_not_take_the_place_of_one_that_a_body_uses(session: Session) -> None:
