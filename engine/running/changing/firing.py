@@ -174,6 +174,12 @@ class _Steps:
 
     def _passing(self, event: Event, parameters: Parameters) -> tuple[str, int]:
         """Run a change and the triggers after it: a table with the rows that it has written or deleted; their count."""
+        old, rows, count = self._noting(event, parameters)
+        self._fire(event, "AFTER", old, rows)
+        return rows, count
+
+    def _noting(self, event: Event, parameters: Parameters) -> tuple[str, str, int]:
+        """Run a change: the tables with its rows as they were, and as they are; their count."""
         context, head = self.context, event.head
         rows = empty_like(context, self.stack, event.table)
         old = empty_like(context, self.stack, event.table) if event.passes_old_rows else ""
@@ -187,16 +193,13 @@ class _Steps:
         def run(sql: str, wants: WantsExact) -> Result:
             return self.step(context, Statement(sql), parameters_in(sql, parameters), wants, old)
 
-        count = into(context, rows, event.table, head, run)
-        self._fire(event, "AFTER", old or rows, rows)
-        return rows, count
+        return old or rows, rows, into(context, rows, event.table, head, run)
 
     def _truncate(self, statement: Statement, events: Sequence[Event]) -> Result:
-        count = sum(self._passing(event, None)[1] for event in events if event.passes_rows)
-        count += self.step(self.context, statement, None).rowcount
-        for event in events:
-            if not event.passes_rows:
-                self._fire(event, "AFTER")
+        noted = [self._noting(event, None) if event.passes_rows else ("", "", 0) for event in events]
+        count = sum(one for *_, one in noted) + self.step(self.context, statement, None).rowcount
+        for event, (old, rows, _) in zip(events, noted, strict=True):  # Last: what they insert stays.
+            self._fire(event, "AFTER", old, rows)
         return Result((), "TRUNCATE", rowcount=count)
 
     def _fire(self, event: Event, timing: str, old: str = "", new: str = "") -> None:

@@ -185,6 +185,12 @@ def test_a_chain_may_come_back_to_a_table_for_another_event(session: Session) ->
     assert ['"h"' in notice.message for notice in session.take_notices()] == [True]
 
 
+def test_what_the_triggers_of_a_truncate_insert_stays(session: Session) -> None:
+    run(session, "CREATE TRIGGER g AFTER DELETE ON t REFERENCING OLD TABLE AS o DELETE FROM log USING o")
+    run(session, "CREATE TRIGGER g AFTER DELETE ON log INSERT INTO t VALUES (7, 7)", "TRUNCATE t")
+    assert rows(session, "FROM t") == [(7, 7)]
+
+
 def test_a_temporary_table_does_not_take_the_place_of_one_that_a_body_uses(session: Session) -> None:
     run(session, COUNTING, "CREATE TEMP TABLE log (what VARCHAR, id INTEGER, v INTEGER)")
     assert error_of(session, "INSERT INTO t VALUES (1, 1)").sqlstate == "0A000"
