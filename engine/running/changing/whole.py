@@ -18,6 +18,7 @@ from ...results.row_source import ARROW_BATCH_ROWS
 from ...sql.lexer import Kind, significant
 from ...storage import duck
 from ...storage.returning import INEXACT, Kept, run_returning
+from ...storage.rows import without_views
 from ...types import Parameters, Row
 
 if TYPE_CHECKING:
@@ -98,4 +99,7 @@ def kept_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
     # A mark behind the columns has done its work.
     whole = pa.concat_tables([kept.table.select(range(len(names))) for kept in starts]).rename_columns(names)
     places = [starts[row[0]] + row[1] for row in rows]
-    return whole if places == list(range(count)) else whole.take(pa.array(places))
+    if places == list(range(count)):
+        return whole
+    # Arrow takes no rows of views of strings.
+    return pa.Table.from_batches(map(without_views, whole.to_batches())).take(pa.array(places))

@@ -82,15 +82,18 @@ class DefinitionMaker(Maker):
         first = f"WITH one AS ({self._change(table, is_plain=True)} RETURNING id, a, b)"
         chosen = f"WITH chosen AS{self.random.choice(('', ' MATERIALIZED'))} (FROM {table} WHERE {self._condition()})"
         gone = f"gone AS (DELETE FROM {table} WHERE id IN (SELECT id FROM chosen))"
-        return self.random.choice(
-            (
-                f"{chosen}, {gone} SELECT * FROM chosen",
-                f"{chosen}, {gone} INSERT INTO {other} (id, a, b) SELECT id + 100, a, b FROM chosen",
-                f"{first} SELECT *, (SELECT count(*) FROM {table}) FROM one",
-                f"{first} INSERT INTO {other} (id, a, b) SELECT id + 100, a, b FROM one",
-                f"{first}, two AS (DELETE FROM {other} WHERE a IN (SELECT a FROM one)) SELECT * FROM two",
+        forms = [
+            f"{chosen}, {gone} SELECT * FROM chosen",
+            f"{chosen}, {gone} INSERT INTO {other} (id, a, b) SELECT id + 100, a, b FROM chosen",
+            f"{first} SELECT *, (SELECT count(*) FROM {table}) FROM one",
+            f"{first} INSERT INTO {other} (id, a, b) SELECT id + 100, a, b FROM one",
+        ]
+        # Where one WITH has two changes whose triggers meet, DuckDB drops a firing: it is no reference then.
+        if not self.reference.rows("FROM duckdb_triggers()"):
+            forms.append(
+                f"{first}, two AS (DELETE FROM {other} WHERE a IN (SELECT a FROM one)) SELECT * FROM two"
             )
-        )
+        return self.random.choice(forms)
 
     def _trigger(self, table: str) -> str:
         choice = self.random.choice

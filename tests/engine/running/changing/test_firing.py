@@ -277,3 +277,9 @@ def test_changes_in_a_with_are_described_and_not_run(session: Session) -> None:
     assert told.parameters[0] == "INTEGER"
     assert [(column.name, column.type) for column in told.columns] == [("v", "INTEGER")]
     assert rows(session, "FROM t") == [(1, 1)]
+
+
+def test_texts_of_several_shards_are_passed_on_in_their_order(session: Session) -> None:
+    run(session, "CREATE TABLE named (id INTEGER PRIMARY KEY, name VARCHAR)")
+    inserting = "INSERT INTO named SELECT i, 'n' || i FROM range(9) t(i) RETURNING name"
+    assert rows(session, f"WITH one AS ({inserting}) FROM one") == [(f"n{i}",) for i in range(9)]
