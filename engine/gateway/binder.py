@@ -29,7 +29,7 @@ CONSISTENT = """
     coalesce(stability, 'CONSISTENT') = 'CONSISTENT'
     OR stability = 'CONSISTENT_WITHIN_QUERY' AND system.main.len(parameter_types) > 0
     AND system.main.list_has_any(
-        system.main.list_append(parameter_types, return_type),
+        system.main.list_concat(parameter_types, [return_type]),
         ['TIMESTAMP WITH TIME ZONE', 'TIMESTAMPTZ_NS', 'TIME WITH TIME ZONE']
     )
 """

@@ -39,7 +39,7 @@ def _of_function(column: str) -> str:
 _PLAIN = "replace(regexp_replace(lower(CAST(the_name AS VARCHAR)), '\\s*[.]\\s*', '.', 'g'), '\"', '')"
 _OF_DATABASE = f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
 _SEARCHED = f"string_split(CAST(getvariable('{KEPT}') AS MAP(VARCHAR, VARCHAR))['{SEARCHED}'], ',')"
-_IN_PATH = f"list_position({_SEARCHED}, split_part(duckraft_other, '.', 1))"
+_IN_PATH = f"list_position({_SEARCHED}, string_split(duckraft_other, '.')[1])"
 _IS_VISIBLE = (
     f"CASE WHEN {_SEARCHED} IS NULL OR duckraft_space = 'pg_catalog' THEN duckraft_visible"
     f" ELSE {_IN_PATH} IS NOT NULL END"

@@ -132,10 +132,10 @@ def test_a_definition_by_a_client_of_postgresql_commits_no_change_in_a_group(clu
     for node in roles(cluster):
         with psycopg.connect(f"postgresql://duckraft@{node.place.postgres}/duckraft") as connection:
             connection.execute(GET)
-            with pytest.raises(psycopg.errors.ActiveSqlTransaction):
-                connection.execute("CREATE TABLE meanwhile (a INTEGER)")
+            connection.execute("CREATE TABLE meanwhile (a INTEGER)")
             connection.rollback()
         assert node.ask(BOTH) == [(0, 0)]
+        assert node.ask("FROM duckdb_tables() WHERE table_name = 'meanwhile'") == []
 
 
 def test_any_node_defines_tables_of_both_kinds_as_one(cluster: Cluster) -> None:

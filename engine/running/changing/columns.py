@@ -1,6 +1,7 @@
 """What a change needs to know of a table's columns, as DuckDB has them on the shards: defaults, generated ones.
 
-Promises: the truth of the shards, asked for anew whenever a table has changed; the catalog's copy of the columns has neither.
+Promises: the truth of the shards, asked for anew whenever a table has changed. The catalog's copy of the
+columns has neither defaults nor generated ones.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ def named(sql: str, sort: Sort) -> str:
             "t",
         ),
         ("WITH t AS (FROM t), u (a) AS MATERIALIZED (FROM t, u) FROM t, u, s.t", "t u s.t"),
-        ("WITH RECURSIVE t AS (FROM t) FROM t", ""),
+        ("WITH RECURSIVE t AS (FROM t) FROM t", "t"),
         ("FROM (WITH t AS (SELECT 1) FROM t), t", "t"),
         ("FROM f(1) WITH ORDINALITY AS t, t", "t"),
         ("WITH t AS (SELECT 1) INSERT INTO t (a, b) FROM t ON CONFLICT DO UPDATE SET a = 1, b = 2", "t"),

@@ -127,7 +127,8 @@ def test_after_a_deadlock_there_is_no_way_back(database: Database, session: Sess
         assert state_of(other.session, "ROLLBACK TO a") == "25P02"
 
 
-def test_repeatable_read_has_none(session: Session) -> None:
+def test_repeatable_read_has_none_beside_temporary_tables(session: Session) -> None:
+    session.execute("CREATE TEMP TABLE own (a INTEGER)")
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     assert state_of(session, "SAVEPOINT a") == "0A000"
     session.execute("ROLLBACK AND CHAIN")
