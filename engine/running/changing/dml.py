@@ -12,6 +12,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from sqlglot import exp
+
 from ...catalog.model import Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
@@ -21,6 +23,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.recording import CHANGE, work
 from ...planner.analysis import Analysis, TableRef, analyse
 from ...planner.colocation import aligned
+from ...planner.comparison import Constant, constant_of
 from ...planner.conditions import Conditions, collect
 from ...planner.plan import TableRoute
 from ...planner.route import routers
@@ -134,6 +137,7 @@ def _all_shards(table: Table) -> tuple[int, ...]:
 
 
 _DIFFERS = "what it does could differ from one run to the next"
+_MOVES = "a row whose shard key changes moves"
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +147,7 @@ class PlannedChange:
     text: with its parameters numbered. routes: of its tables, the target's first. across: why no shard can make its
     part alone; None if each can. pinned: the shard keys of the rows that it reads and writes, if it names them and
     neither reads others nor moves any. by_unique: the same for a unique key without the shard key, and its conditions.
+    moved: the keys that rows have before and behind it, if it reads no others, moves them and names both.
     """
 
     table: Table
@@ -152,6 +157,7 @@ class PlannedChange:
     across: str | None
     pinned: PinnedRows | None = None
     by_unique: tuple[UniqueKey, tuple[OfColumn, ...]] | None = None
+    moved: PinnedRows | None = None
 
     @property
     def places_rows(self) -> bool:
@@ -281,11 +287,14 @@ def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> Planne
     conditions = collect(analysis, Collations(gateway.asking).has)
     across = _why_not_alone(gateway, analysis, target, conditions, parts)
     route = routers(analysis, conditions)[target].route(parameters)
-    pinned = by_unique = None
+    pinned = by_unique = moved = None
     if across in (None, _DIFFERS) and len(analysis.refs) == 1:
         # What the rows of other keys say may change until the locks of these are held.
         pinned = PinnedRows.of_conditions(table, conditions.comparisons[target])
         by_unique = named_key(table, conditions.comparisons[target])
+    if across == _MOVES and len(analysis.refs) == 1:
+        found = PinnedRows.of_conditions(table, conditions.comparisons[target])
+        moved = None if found is None else found.with_moved(_assigned(analysis, parts))
     if across is None:
         others = [
             router.route(parameters)
@@ -295,7 +304,18 @@ def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> Planne
         return PlannedChange(table, parts, text, (route, *others), None, pinned, by_unique)
     read = [_whole(ref.table, ref.name, "read at the gateway") for ref in analysis.refs if ref is not target]
     route = replace(route, reason=f"{route.reason}; computed at the gateway: {across}")
-    return PlannedChange(table, parts, text, (route, *read), across, pinned, by_unique)
+    return PlannedChange(table, parts, text, (route, *read), across, pinned, by_unique, moved)
+
+
+def _assigned(analysis: Analysis, parts: ChangeParts) -> dict[str, Constant | None]:
+    """What an UPDATE gives its columns, by their names in lower case; None for what is no constant."""
+    constants = {
+        one.this.name.lower(): constant_of(one.expression)
+        for one in analysis.root.expressions
+        if isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) and not one.this.table
+    }
+    names = [column.lower() for clause in parts.clauses for column in clause.columns or ()]
+    return {name: constants.get(name) for name in names}
 
 
 def _whole(table: Table, name: str, reason: str) -> TableRoute:
@@ -335,7 +355,7 @@ def _why_not_alone(
         return None if may_run_again(gateway, target.table, analysis.text) else _DIFFERS
     key = {name.lower() for name in target.table.shard_key}
     if any(column.lower() in key for clause in parts.clauses for column in clause.columns or ()):
-        return "a row whose shard key changes moves"
+        return _MOVES
     if not aligned([ref for ref in analysis.refs if not ref.table.is_reference], conditions):
         return "its rows depend on rows of other shards"
     if not may_run_again(gateway, target.table, analysis.text):

@@ -9,8 +9,8 @@ Leaves to others: which statements can be pinned at all (`insert.py`, `dml.py`),
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import product
 from typing import Any
 
@@ -81,6 +81,21 @@ class PinnedRows:
                 return None
             columns.append(choice)
         return cls(table, types_of(table.strategy.key), (tuple(columns),)) if columns else None
+
+    def with_moved(self, assigned: Mapping[str, Constant | None]) -> PinnedRows | None:
+        """These keys, and those that their rows have behind an UPDATE; None if a new value is no constant.
+
+        assigned: the new values, by the names of their columns in lower case.
+        """
+        (before,) = self.rows
+        after = list(before)
+        for place, name in enumerate(self.table.shard_key):
+            if name.lower() in assigned:
+                constant = assigned[name.lower()]
+                if constant is None:
+                    return None
+                after[place] = Choice((constant,), takes_null=True)
+        return replace(self, rows=(before, tuple(after)))
 
     @property
     def count(self) -> int:

@@ -124,11 +124,14 @@ def _of_change(gateway: Gateway, sql: str, parameters: Parameters) -> WriteTarge
     if planned is None:
         return None
     table = planned.table
-    if planned.places_rows:
+    pinned = planned.moved or planned.pinned
+    keys = None if pinned is None else pinned.keys(parameters)
+    if planned.places_rows and keys is None:
         return _whole(table)
     # Where no shard can have such a row, one is asked all the same.
     shards = {table.placements[shard] for shard in planned.routes[0].shards or (0,)}
-    keys = None if planned.pinned is None else planned.pinned.keys(parameters)
+    if planned.places_rows:
+        shards.update(shard for shard, _ in keys or ())
     return WriteTarget(table, tuple(sorted(shards)), keys)
 
 
