@@ -215,8 +215,9 @@ def test_closing_the_database_ends_open_transactions_and_waits(tmp_path: Path, w
         assert rows(database.session(), "SELECT k, v FROM t ORDER BY k") == [(1, 0), (2, 0)]
 
 
-def test_what_is_no_part_of_a_transaction_is_refused_inside_one(database: Database, tmp_path: Path) -> None:
-    session = begun(database)
+def test_an_export_that_could_not_keep_to_the_snapshot_is_refused(database: Database, tmp_path: Path) -> None:
+    session = database.session()
+    session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     assert error_of(session, f"EXPORT DATABASE '{tmp_path / 'out'}'").sqlstate == "25001"
     assert not (tmp_path / "out").exists()
 
