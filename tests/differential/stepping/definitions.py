@@ -1,7 +1,8 @@
 """Steps about definitions inside transactions, triggers, and changes inside WITH.
 
 Left out: values of sequences, which no ROLLBACK takes back; a second trigger FOR EACH ROW for one event, and triggers
-on a table that such a one changes: with both DuckDB 2.0.1 may run a body several times for a row.
+on a table that such a one changes: with both DuckDB 2.0.1 may run a body several times for a row. And a WITH
+that reads a transition table: it finds none there, or that of another trigger in the chain.
 """
 
 from __future__ import annotations
@@ -124,7 +125,7 @@ class DefinitionMaker(Maker):
                 f"{insert} SELECT id + 400, NULL, b FROM changed",
                 f"UPDATE {target} SET b = b + (SELECT count(*) FROM changed)",
                 f"DELETE FROM {target} USING changed WHERE {target}.a = changed.a",
-                f"WITH n AS (SELECT sum(b) AS s FROM changed) {insert} SELECT 500 + s, NULL, s FROM n WHERE s > 0",
+                f"{insert} SELECT 500 + s, NULL, s FROM (SELECT sum(b) AS s FROM changed) WHERE s > 0",
             )
             return f"{head} AFTER {event} ON {table} REFERENCING {side} TABLE AS changed {choice(bodies)}"
         columns = choice(("", " OF b", " OF a, id")) if event == "UPDATE" else ""

@@ -51,7 +51,9 @@ def test_clients_of_another_node_get_months_and_infinity(sql: str) -> None:
             psycopg.connect(f"host=127.0.0.1 port={here.port} user=ada dbname=duckraft") as client,
         ):
             node.connects = remote.session
+            client.autocommit = True  # The stand-in for a node copies by EXPORT, which `remote` may not run.
             client.execute("CREATE TABLE m (i INTERVAL, d DATE)")
+            client.autocommit = False
             client.execute("INSERT INTO m VALUES ('1 month', 'infinity')")
             given = client.pgconn.exec_(sql.encode())
             assert [given.get_value(0, column) for column in range(2)] == [b"1 mon", b"infinity"]
