@@ -39,6 +39,8 @@ _WAITING_MAX = 64
 _REMEMBERED_BYTES = 256
 """Of what has gone a way: the longest match that is found although it came in pieces."""
 _DEADLINE_S = 30.0
+_ACCEPT_ROUNDS = 5
+"""Of the loop, in which a connection that was accepted gets a task that has begun: only that closes it."""
 _AT_ONCE = struct.pack("ii", 1, 0)
 """For SO_LINGER: closing resets the connection."""
 
@@ -119,6 +121,11 @@ class Links:
             return
 
         async def end() -> None:
+            for server in self._servers:
+                for listener in server.sockets:
+                    self._loop.remove_reader(listener.fileno())
+            for _ in range(_ACCEPT_ROUNDS):
+                await asyncio.sleep(0)
             for server in self._servers:
                 server.close()
             tasks = list(self._tasks)

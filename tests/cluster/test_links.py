@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import gc
 import socket
 import socketserver
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 
 import pytest
 
@@ -206,3 +208,14 @@ def test_who_connects_to_nobody_is_reset(links: Links) -> None:
         address = links.relay("nobody", f"127.0.0.1:{free.getsockname()[1]}")
         with pytest.raises(ConnectionResetError):
             reach(address)
+
+
+def test_connections_that_come_while_the_relays_close_are_closed() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        for _ in range(50):
+            with Links() as links:
+                host, _, port = links.relay("n1", f"127.0.0.1:{listener.getsockname()[1]}").rpartition(":")
+                client = socket.create_connection((host, int(port)), timeout=30)
+            with client, suppress(ConnectionResetError):
+                assert client.recv(1) == b""
+    gc.collect()  # What was left open warns now, and not in another test.
