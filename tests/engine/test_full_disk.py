@@ -147,10 +147,13 @@ fill()
 from duckraft.engine.storage.log import ShardLog
 ShardLog.check_space = lambda self: None
 error = refused("CHECKPOINT")
-error = refused("UPDATE t SET v = 1 WHERE k = 1000")
+assert "duckraft_s0" in str(error), error
+error = refused("UPDATE t SET v = -1 WHERE k = 1")
 assert "open the database again" in error.hint
+session.execute("UPDATE t SET v = -1 WHERE k = 1000")  # The other shard has not failed, and its log has room.
 with reopened() as database:
     assert database.session().execute("SELECT count(*) FROM t").fetchall() == [(20001,)]
+    assert database.session().execute("SELECT k FROM t WHERE v = -1").fetchall() == [(1000,)]
     database.session().execute("CHECKPOINT")
 """,
     "opening and closing": """
