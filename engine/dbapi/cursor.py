@@ -1,0 +1,124 @@
+"""A cursor of DB-API 2.0: one statement at a time, and its rows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Any
+
+from ..dbapi_types import (
+    Description,
+    description,
+)
+from ..errors import (
+    InterfaceError,
+    ProgrammingError,
+)
+from ..results.result import Result
+from ..types import Parameters, Row
+from .fetching import Fetching
+from .runner import Message
+
+if TYPE_CHECKING:
+    from .connection import Connection
+
+
+class Cursor(Fetching):
+    """Runs statements and reads their rows, one statement at a time. Also an iterator and a context manager."""
+
+    lastrowid: None = None
+    """Rows have no number of their own."""
+
+    def __init__(self, connection: Connection) -> None:
+        self.connection = connection
+        self.messages: list[Message] = []
+        """What the last statement had to tell: pairs of the class `Warning` and one of it, which has the `Notice`."""
+        self._result: Result | None = None
+        self._closed = False
+
+    @property
+    def description(self) -> list[Description] | None:
+        """The columns of the last statement; None if it gave no rows."""
+        if self._result is None or not self._result.columns:
+            return None
+        return [description(column.name, column.type) for column in self._result.columns]
+
+    @property
+    def rowcount(self) -> int:
+        """Rows that the last statement changed; −1 for a query, whose rows are counted by who reads them."""
+        return -1 if self._result is None else self._result.rowcount
+
+    def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
+        """Run a statement, or several with semicolons between them. Raises errors.Error.
+
+        The last one takes the parameters. The rows are those of the last one that gives any, as with DuckDB's client.
+        The first that fails ends it; those before it stay done.
+        """
+        self._check_open()
+        self._end()
+        self._result = self.connection._runner.run(sql, parameters, self.messages)
+        return self
+
+    def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
+        """Run one statement for each set of parameters, all of them or none; `rowcount` is their sum.
+
+        Inside a transaction that was begun before, it is for that to undo what was done before an error.
+        """
+        self._check_open()
+        self._end()
+        self._result = self.connection._runner.run_many(sql, seq_of_parameters, self.messages)
+        return self
+
+    def __iter__(self) -> Iterator[Row]:
+        """The rows that are left. Those that were not taken can still be fetched."""
+        result = self._rows()
+        while True:
+            with self._lock:
+                if not result.read_ahead():
+                    return
+            yield from result.ahead
+
+    def __next__(self) -> Row:
+        row = self.fetchone()
+        if row is None:
+            raise StopIteration
+        return row
+
+    def setinputsizes(self, sizes: Sequence[Any]) -> None:
+        """Do nothing, as PEP 249 allows."""
+
+    def setoutputsize(self, size: int, column: int | None = None) -> None:
+        """Do nothing, as PEP 249 allows."""
+
+    def close(self) -> None:
+        """Give up the rows that were not read. Closing twice is fine."""
+        self._closed = True
+        self._end()
+
+    def __enter__(self) -> Cursor:
+        self._check_open()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def _lock(self) -> AbstractContextManager[object]:
+        return self.connection._runner.lock
+
+    def _end(self) -> None:
+        self.messages.clear()
+        result, self._result = self._result, None
+        if result is not None:
+            result.close()
+
+    def _check_open(self) -> None:
+        self.connection._check_open()
+        if self._closed:
+            raise InterfaceError("the cursor is closed")
+
+    def _rows(self) -> Result:
+        self._check_open()
+        if self._result is None or not self._result.columns:
+            raise ProgrammingError("the last statement gave no rows", sqlstate="24000")
+        return self._result

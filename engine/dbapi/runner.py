@@ -1,0 +1,159 @@
+"""The statements of a connection, on their way to its session.
+
+Promises: one call at a time, whichever threads make them; a transaction where `autocommit` is off; of a text with
+several statements, the rows of the last that has any. Leaves to others: what is done with the rows (`fetching.py`).
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import closing
+
+from ..errors import (
+    Error,
+    ProgrammingError,
+    Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
+)
+from ..many_rows import run_many
+from ..results.result import Result
+from ..results.row_source import BATCH_ROWS
+from ..sql.classify import StatementKind, classify
+from ..sql.split import several_statements
+from ..types import Parameters
+from .sessions import AnySession
+
+_READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
+_CHANGES = frozenset(
+    {
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
+        *(StatementKind.TRUNCATE, StatementKind.COPY_FROM, StatementKind.PREPARED),
+        *(StatementKind.LOCK, StatementKind.ROW_LOCKS),
+    }
+)
+_DEFINITIONS = frozenset(
+    {
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
+        *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT),
+    }
+)
+
+
+Message = tuple[type[Warning], Warning]
+"""As PEP 249 has it in `messages`."""
+
+
+class Runner:
+    """Runs the statements of one connection, and of its cursors and relations."""
+
+    def __init__(self, session: AnySession, autocommit: bool) -> None:
+        self.session = session
+        self.autocommit = autocommit
+        self.lock = threading.RLock()
+        """Held for each call but `cancel` and `close`."""
+        self.begun = False
+        """Whether the open transaction was begun by itself, and has changed nothing so far."""
+
+    def transact(self, sql: str, messages: list[Message]) -> None:
+        """Run a statement about transactions, and keep what it has to tell."""
+        messages.clear()
+        self.session.execute(sql)
+        messages += _messages(self.session)
+
+    def run(self, sql: str, parameters: Parameters, messages: list[Message]) -> Result:
+        """Run the statements of a text: the result of the last query. What they tell is added to `messages`."""
+        sql, parameters = _checked(sql), _given(parameters)
+        with self.lock:
+            several = several_statements(sql)
+            if not several:
+                return self._run_one(sql, 0, parameters, messages)
+            with_rows: Result | None = None
+            for statement in several[:-1]:
+                result = self._run_one(statement.text, statement.start, None, messages)
+                if result.columns:
+                    _read_out(with_rows)
+                    with_rows = result
+                    result.keep(BATCH_ROWS)
+                    result.check()
+            last = self._run_one(several[-1].text, several[-1].start, parameters, messages)
+            if with_rows is not None and not last.columns:
+                return with_rows
+            _read_out(with_rows)
+            return last
+
+    def _run_one(self, sql: str, offset: int, parameters: Parameters, messages: list[Message]) -> Result:
+        """Run a statement, in a transaction if one is due. offset: where it stands in the user's text."""
+        self._before(sql)
+        try:
+            result = self.session.execute(sql, parameters)
+        except Error as error:
+            if error.position is not None:
+                error.position += offset
+            raise
+        messages += _messages(self.session)
+        return result
+
+    def run_many(self, sql: str, seq_of_parameters: Iterable[Parameters], messages: list[Message]) -> Result:
+        """Run a statement for each set of parameters, in a transaction. The result tells how many rows were changed."""
+        if not isinstance(seq_of_parameters, Iterable):
+            raise _no_parameters(seq_of_parameters)
+        sql, sets = _checked(sql), [_given(parameters) for parameters in seq_of_parameters]
+        with self.lock:
+            self._before(sql)
+            is_atomic = self.session.in_transaction or classify(sql).kind not in _CHANGES
+            count = run_many(self.session, sql, sets, is_atomic=is_atomic)
+            messages += _messages(self.session)
+        return Result((), "", rowcount=count)
+
+    def _before(self, sql: str) -> None:
+        """Begin the transaction that a statement wants where `autocommit` is off, or end one that it cannot be in."""
+        if self.autocommit:
+            return
+        kind = classify(sql).kind
+        if not self.session.in_transaction:
+            if kind in _READS or kind in _CHANGES:
+                self.session.execute("BEGIN")
+                self.begun = kind in _READS
+        elif kind in _DEFINITIONS and self.begun:
+            self.session.execute("COMMIT")  # It has only read.
+        elif kind not in _READS:
+            self.begun = False
+
+
+def _read_out(result: Result | None) -> None:
+    """Run a query to its end whose rows nobody gets: it may fail, or draw numbers, with any of them."""
+    if result is not None:
+        with closing(result):
+            while result.fetchmany(BATCH_ROWS):
+                pass
+
+
+def _messages(session: AnySession) -> list[Message]:
+    """What its statements had to tell."""
+    return [(Warning, Warning(notice)) for notice in session.take_notices()]
+
+
+def _checked(sql: str) -> str:
+    """The text of a statement. Raises ProgrammingError (42601) for what is no text."""
+    if not isinstance(sql, str):
+        raise ProgrammingError(f"a statement is a str, not {type(sql).__name__}", sqlstate="42601")
+    return sql
+
+
+def _given(parameters: Parameters) -> Parameters:
+    """Parameters as a list or a dict; None if there are none. Raises ProgrammingError (22023) for what is neither."""
+    if parameters is None:
+        return None
+    if isinstance(parameters, Mapping):
+        return dict(parameters) or None
+    if isinstance(parameters, Sequence) and not isinstance(parameters, (str, bytes, bytearray)):
+        return list(parameters) or None
+    raise _no_parameters(parameters)
+
+
+def _no_parameters(given: object) -> ProgrammingError:
+    return ProgrammingError(
+        f"parameters are a sequence for ? and $1, a mapping for $name, not {type(given).__name__}",
+        sqlstate="22023",
+        hint="Of a single value write [value].",
+    )
