@@ -140,15 +140,16 @@ def rows_of_values(columns: Sequence[Column], fetch: Callable[[int], list[Row]],
     def batches() -> Iterator[pa.RecordBatch]:
         while rows := fetch(size):
             arrays = [
-                _array([row[at] for row in rows], field.type, columns[at]) for at, field in enumerate(schema)
+                array_of([row[at] for row in rows], field.type, columns[at])
+                for at, field in enumerate(schema)
             ]
             yield pa.RecordBatch.from_arrays(arrays, schema=schema)
 
     return ArrowRows(schema, batches())
 
 
-def _array(values: list[Any], kind: pa.DataType, column: Column) -> pa.Array:
-    """An array of Python values as DuckDB's client gives them."""
+def array_of(values: list[Any], kind: pa.DataType, column: Column) -> pa.Array:
+    """An array of Python values as DuckDB's client gives them. Raises NotSupportedError."""
     try:
         if kinds.is_dictionary(kind):
             return pa.array(values, kind.value_type).dictionary_encode().cast(kind)
