@@ -3,7 +3,7 @@
 Promises: a statement either does all it says or raises an `errors.Error` and changes nothing. The result of a statement
 stays readable while the next ones run, in bounded memory. A statement runs from its start until its last row was read;
 so long it can be cancelled, from any thread, and so long its time counts (`SET statement_timeout`).
-Leaves to others: what a statement does (`running`), how statements arrive (`shell`, `proxy`, `dbapi.py`).
+Leaves to others: what a statement does (`running`), how statements arrive (`shell`, `proxy`, `dbapi`).
 """
 
 from __future__ import annotations
@@ -114,7 +114,7 @@ class Session:
     ) -> Result:
         """Run exactly one statement.
 
-        parameters: for `?` and `$1` a sequence, for `$name` a mapping. rows: what a change reads as the table
+        parameters: for `?` and `$1` a sequence, for `$name` a mapping. rows: what it reads, once, as the table
         `storage.rows.HANDED_IN`. arrow: tells by the columns of a query whether its rows shall come as Arrow, see
         `Result.comes_as_arrow`; one whose kind is known to go to one shard is not asked, but by `opening.Always`.
         written: what the client wrote, if `sql` was made of that: it is DuckDB's then, whatever the session's dialect.

@@ -37,7 +37,8 @@ _CANNOT = "cannot keep the rows of an open result"
 class ArrowRows:
     """Rows that come as Arrow.
 
-    batches: the rows. close: called by `close`. connection: on which they wait, if they do.
+    batches: the rows. close: called by `close`. connection: on which they wait, if they do. waits: whether
+    they are still to come from elsewhere, such as a server.
     """
 
     def __init__(
@@ -46,9 +47,12 @@ class ArrowRows:
         batches: Iterator[pa.RecordBatch],
         close: Callable[[], None] = lambda: None,
         connection: duck.Connection | None = None,
+        *,
+        waits: bool = False,
     ) -> None:
         self.schema = schema
         self.connection = connection
+        self.waits = waits or connection is not None
         self._batches = batches
         self._close = close
         self._ahead: deque[pa.RecordBatch] = deque()

@@ -81,7 +81,7 @@ class Result:
         self._ahead = iter(list(rows))
         self._source = source
         self._arrow = arrow
-        self._arrow_waits = arrow is not None and arrow.connection is not None
+        self._arrow_waits = arrow is not None and arrow.waits
         """Whether the rows wait in `_arrow`. If not, they are in memory, or it only makes Arrow of the others."""
         self._instead: Result | None = None
         """The same query, run anew for Arrow."""

@@ -46,6 +46,7 @@ def log_in(target: Target) -> Wire:
                 raise OperationalError(f"{target} does not encrypt", sqlstate="08006")
         _authenticate(wire, target, bool(greeting.get("login")))
         wire.max_line_bytes = int(greeting.get("max_line_bytes", 0))
+        wire.takes_arrow = greeting.get("arrow") is True
         wire.established()
     except BaseException:
         wire.close()

@@ -13,28 +13,34 @@ import tempfile
 import time
 import weakref
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from duckraft.engine import forking
 from duckraft.engine.errors import (
     Error,
     InterfaceError,
     Notice,
+    NotSupportedError,
     OperationalError,
     ProgrammingError,
+    QueryCanceledError,
 )
-from duckraft.engine.results.opening import WantsArrow
+from duckraft.engine.results.opening import Always, WantsArrow
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS
 from duckraft.engine.sql.split import single_statement
 from duckraft.engine.types import Column, Parameters, Row
 
+from ..lines.requests import LOSSLESS, PLAIN, rows_line
 from ..lines.rows import row_decoder
 from ..lines.values import described
 from .login import error_of
 from .wire import Wire
+
+if TYPE_CHECKING:
+    import pyarrow as pa
 
 _ROWS_PER_LINE = 2048
 _NOTICES_MAX = 100
@@ -68,13 +74,15 @@ class RemoteSession:
         self,
         sql: str,
         parameters: Parameters = None,
+        rows: pa.RecordBatchReader | None = None,
         *,
         arrow: WantsArrow | None = None,
     ) -> Result:
         """Run exactly one statement.
 
-        parameters: for `?` and `$1` a sequence, for `$name` a mapping. arrow: as an embedded session has it; rows never
-        come so from a server, but then moments and intervals that Python has not are texts, as DuckDB prints them.
+        parameters: for `?` and `$1` a sequence, for `$name` a mapping. rows, arrow: as an embedded session has them.
+        A server gives Arrow for `always` and `exactly`, unless it is of an earlier version. Else rows come as values,
+        and moments and intervals that Python has not as the texts that DuckDB prints.
         Raises errors.Error; OperationalError 08006 with `outcome_known` false if the connection is lost meanwhile.
         """
         if self._closed:
@@ -94,6 +102,8 @@ class RemoteSession:
             )
         self.statement, self.since = sql, time.time()
         self._running = identifier
+        if rows is not None:
+            self._send_ahead(rows, identifier)
         try:
             self._send(line)
             if self._cancelled == identifier:
@@ -109,7 +119,29 @@ class RemoteSession:
 
     def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
         """What a request says of how its rows are to come."""
+        if isinstance(arrow, Always) and not arrow.types:
+            return {"arrow": LOSSLESS if arrow.is_exact else PLAIN, "exact": True}
         return {} if arrow is None else {"exact": True}
+
+    def _send_ahead(self, rows: pa.RecordBatchReader, identifier: int) -> None:
+        """Send the rows for a statement: all of them or, raising what is in the way, none."""
+        from ..lines.batches import request_lines  # Late: it needs Arrow.
+
+        try:
+            if not self._wire.takes_arrow:
+                raise NotSupportedError(
+                    "this server is of an earlier version, and takes no rows as Arrow",
+                    hint="Upgrade it, or send the rows by executemany.",
+                )
+            for line in request_lines(rows, self._wire.max_line_bytes):
+                if self._cancelled == identifier:
+                    raise QueryCanceledError("canceling statement due to user request")
+                self._send(line)
+        except BaseException:
+            self._running = None
+            if self._wire.takes_arrow and not self._closed:
+                self._send(rows_line(b""))
+            raise
 
     def take_notices(self) -> list[Notice]:
         """What there is to tell about the statements that succeeded since the last call."""
@@ -207,6 +239,8 @@ class RemoteSession:
 
     def _streamed(self, reply: dict[str, Any], columns: tuple[Column, ...]) -> Result:
         """A result whose rows are still to come."""
+        if "schema" in reply:
+            return self._streamed_as_arrow(reply, columns)
         source = self._rows = LineRows(self, columns)
         return Result(
             columns,
@@ -216,6 +250,15 @@ class RemoteSession:
             plan=reply.get("plan"),
             on_close=source.abandon,
         )
+
+    def _streamed_as_arrow(self, reply: dict[str, Any], columns: tuple[Column, ...]) -> Result:
+        from duckraft.engine.results.arrow import ArrowRows  # Late: it needs Arrow.
+
+        from ..lines.batches import read_schema
+
+        lines = self._rows = LineRows(self, (Column("batch", "VARCHAR"),))
+        rows = ArrowRows(read_schema(reply["schema"]), lines.batches(), lines.abandon, waits=True)
+        return Result(columns, str(reply["tag"]), rowcount=reply.get("rows", -1), arrow=rows)
 
     def _ended(self, reply: dict[str, Any]) -> int | None:
         """Take note of an end. Returns its count of rows."""
@@ -341,6 +384,13 @@ class LineRows:
         while more := self.fetchmany(_ROWS_PER_LINE):
             rows += more
         return rows
+
+    def batches(self) -> Iterator[pa.RecordBatch]:
+        """The rows that are left, of lines that have Arrow. Raises errors.Error."""
+        from ..lines.batches import read_batches  # Late: it needs Arrow.
+
+        while found := self.fetchmany(1):
+            yield from read_batches(found[0][0])
 
     def abandon(self) -> None:
         """Nobody wants the rest. It may be called when garbage is collected, so it waits for nothing."""

@@ -50,6 +50,8 @@ class Wire:
         self.is_encrypted = False
         self.max_line_bytes = 0
         """The longest line that the server takes; 0 if it did not say."""
+        self.takes_arrow = False
+        """Whether the server takes and gives rows as Arrow."""
 
     @property
     def address(self) -> str:
@@ -95,12 +97,15 @@ class Wire:
         with self._sending:
             data, self._unsent = self._unsent + data, b""
             view = memoryview(data)
-            while view:
-                sent = self._send_some(view)
-                if sent:
-                    view = view[sent:]
-                else:
-                    self._wait(select.POLLOUT)
+            try:
+                while view:
+                    sent = self._send_some(view)
+                    if sent:
+                        view = view[sent:]
+                    else:
+                        self._wait(select.POLLOUT)
+            finally:
+                self._unsent = bytes(view)  # After Ctrl-C the next line must not begin inside of this one.
 
     def try_send(self, data: bytes) -> bool:
         """Send a short line if that is possible without waiting. Returns whether it is on its way."""

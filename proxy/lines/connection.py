@@ -22,6 +22,7 @@ from duckraft.engine.errors import (
     QueryCanceledError,
 )
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.results.opening import WantsArrow, always, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS
 from duckraft.engine.sql.classify import classify
@@ -38,6 +39,7 @@ from .states import State, after
 
 if TYPE_CHECKING:
     from ..server import Server
+    from .sent_rows import SentRows
 
 MAX_LINE_BYTES = 16 << 20
 """Of a request. The server's limit for messages counts if it is lower."""
@@ -72,6 +74,8 @@ class LinesConnection(Connection[Message]):
 
     protocol = "lines"
     answers_after_eof = True
+    is_trusted = False
+    """Whether the rows that it sends need no checking."""
 
     def __init__(self, server: Server) -> None:
         super().__init__(server)
@@ -89,6 +93,8 @@ class LinesConnection(Connection[Message]):
         """That of the role whose password was asked for."""
         self._jobs: deque[Job] = deque()
         self._jobs_lock = threading.Lock()
+        self._sent: SentRows | None = None
+        """The rows that came ahead of a statement."""
 
     # In the event loop.
 
@@ -203,9 +209,17 @@ class LinesConnection(Connection[Message]):
             case Job():
                 self._state = state
                 self._run(message)
+                self._after_statements()
+            case requests.Rows(data):
+                self._state = state
+                self._keep(data)
             case requests.Malformed(error, identifier):
                 if self._state is not State.READY and self._state is not State.OPEN:
                     self._leave(error)
+                if identifier is not None:
+                    self._after_statements()
+                elif self._sent is not None:
+                    self._sent.fail(error)  # It may have been meant to have rows.
                 self.send(replies.error(identifier, error))
             case requests.Login():
                 self._log_in(message)
@@ -220,6 +234,11 @@ class LinesConnection(Connection[Message]):
     def refuse(self, error: Error) -> None:
         """The last line that the client gets."""
         self.send(replies.error(None, error))
+
+    def ended(self) -> None:
+        """The connection is over, perhaps before the statement came that its rows were for."""
+        self._forget_rows()
+        super().ended()
 
     def client(self) -> Client:
         """For whom the session works."""
@@ -323,6 +342,27 @@ class LinesConnection(Connection[Message]):
             self._access.record(self.client(), "refused", outcome=error.sqlstate)
         self._leave(error)
 
+    # Rows of the client.
+
+    def _keep(self, data: bytes) -> None:
+        if not data:
+            self._forget_rows()
+            return
+        if self._sent is None:
+            from .sent_rows import SentRows  # Late: it needs Arrow.
+
+            self._sent = SentRows(self.served.database.gateway.scratch.path, is_trusted=self.is_trusted)
+        self._sent.add(data)
+
+    def _forget_rows(self) -> None:
+        sent, self._sent = self._sent, None
+        if sent is not None:
+            sent.close()
+
+    def _after_statements(self) -> None:
+        """A request is answered: the rows that came ahead were for it, whatever has become of it."""
+        self._forget_rows()
+
     # Statements.
 
     def _run(self, job: Job) -> None:
@@ -331,6 +371,8 @@ class LinesConnection(Connection[Message]):
         base = 0
         try:
             statements = _statements(request)
+            if self._sent is not None and len(statements) > 1 and not self.is_trusted:
+                raise ProgrammingError("rows that are sent ahead are for one statement", sqlstate="42601")
             if not statements:
                 self.send(replies.end(request.id, "", None, self._transaction, more=False))
             for index, one in enumerate(statements):
@@ -367,10 +409,13 @@ class LinesConnection(Connection[Message]):
 
     def execute(self, sql: str, request: requests.Statements) -> Result:
         """Run one statement of a request. Raises errors.Error."""
-        return self.session.execute(sql, request.parameters, arrow=texts if request.exact else None)
+        rows = None if self._sent is None else self._sent.reader()
+        return self.session.execute(sql, request.parameters, rows, arrow=wishes_of(request))
 
     def _send_rows(self, job: Job, result: Result) -> int:
         request = job.request
+        if result.comes_as_arrow:
+            return self._send_batches(job, result)
         encoder = row_encoder(result.columns)
         notices = self.session.take_notices()
         self.send(
@@ -383,6 +428,21 @@ class LinesConnection(Connection[Message]):
             count += len(rows)
         return count
 
+    def _send_batches(self, job: Job, result: Result) -> int:
+        from .batches import reply_line, told_schema  # Late: it needs Arrow.
+
+        reader, notices = result.fetch_record_batch(), self.session.take_notices()
+        schema = told_schema(reader.schema)
+        self.send(
+            replies.header(job.request.id, result.columns, result.tag, result.rowcount, None, notices, schema)
+        )
+        count = 0
+        for batch in result.batches():
+            check_cancelled(job)
+            self.send(reply_line(batch))
+            count += batch.num_rows
+        return count
+
     def _fail(self, request: requests.Statements, error: Error) -> None:
         self.listening.errors += 1
         self.send(replies.error(request.id, error, self._transaction))
@@ -391,6 +451,13 @@ class LinesConnection(Connection[Message]):
     def _transaction(self) -> str:
         """What the client has begun: `none`, `open` or `failed`."""
         return self.session.transaction_state if self.has_session else "none"
+
+
+def wishes_of(request: requests.Statements) -> WantsArrow | None:
+    """How the rows of a request are to leave its session."""
+    if request.arrow:
+        return exactly if request.arrow == requests.LOSSLESS else always
+    return texts if request.exact else None
 
 
 def _statements(request: requests.Statements) -> tuple[StatementText, ...]:

@@ -35,6 +35,7 @@ def greeting(
             "encrypted": is_encrypted,
             "starttls": can_encrypt,
             "max_line_bytes": max_line_bytes,
+            "arrow": True,
         }
     )
 

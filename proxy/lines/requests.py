@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import re
+from base64 import b64encode
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, NoReturn, TypeAlias
@@ -27,6 +28,10 @@ VERSION = 1
 MAX_ID_CHARACTERS = 256
 MAX_ROWS_PER_LINE = 2048
 
+_ROWS_START, _ROWS_END = b'{"rows":"', b'"}'
+PLAIN, LOSSLESS = "plain", "lossless"
+"""Arrow with the types that all its readers know, and with those by which one DuckDB tells another every value."""
+
 _HTTP = re.compile(rb"[A-Z]+ \S+ HTTP/1\.[01]\s*")
 
 
@@ -34,8 +39,8 @@ _HTTP = re.compile(rb"[A-Z]+ \S+ HTTP/1\.[01]\s*")
 class Statements:
     """Run these. sql: any number of statements; one if there are parameters.
 
-    exact: whether moments and intervals come as the texts that DuckDB prints. arrow: whether rows come as Arrow, which
-    nodes ask each other for. exchange: which rows of other nodes it reads, or how its own are offered to them.
+    exact: whether moments and intervals come as the texts that DuckDB prints. arrow: PLAIN or LOSSLESS if rows
+    are to come as Arrow. exchange: which rows of other nodes it reads, or how its own are offered to them.
     """
 
     id: Id
@@ -43,7 +48,7 @@ class Statements:
     parameters: list[Any] | dict[str, Any] | None = None
     rows_per_line: int = 1
     exact: bool = False
-    arrow: bool = False
+    arrow: str = ""
     exchange: dict[str, Any] | None = None
 
 
@@ -94,7 +99,7 @@ class Malformed:
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """Rows for a statement that is still to come, from another node. data: Arrow in base64; empty to forget them."""
+    """Rows for a statement that is still to come. data: Arrow in base64; empty to forget them."""
 
     data: bytes
 
@@ -148,8 +153,17 @@ class Reader:
         )
 
 
+def rows_line(stream: bytes) -> bytes:
+    """An Arrow stream as a line that goes ahead of a statement. Without bytes, it takes back those before it."""
+    return _ROWS_START + b64encode(stream) + _ROWS_END + b"\n"
+
+
 def read_line(line: bytes) -> Request | None:
     """The request in one line; None in one that is blank."""
+    if line.startswith(_ROWS_START) and line.endswith(_ROWS_END):
+        data = line[len(_ROWS_START) : -len(_ROWS_END)]
+        if b'"' not in data and b"\\" not in data:
+            return Rows(data)  # They are long, and need no parser.
     try:
         text = line.decode().strip()
     except UnicodeDecodeError as error:
@@ -189,6 +203,9 @@ def _read_object(fields: dict[str, Any]) -> Request:
             _protocol_error(f"an id is a text of up to {MAX_ID_CHARACTERS} characters or an integer")
         )
     kinds = [name for name in _READERS if name in fields]
+    if not kinds and "rows" in fields:
+        rows = fields["rows"]
+        return Rows(rows.encode() if isinstance(rows, str) else b"?")  # Their statement hears what is wrong.
     if len(kinds) != 1:
         wanted = ", ".join(f'"{name}"' for name in _READERS)
         return Malformed(_protocol_error(f"a request has one of the keys {wanted}"), identifier)
@@ -224,7 +241,18 @@ def _statements(fields: dict[str, Any]) -> Statements:
     exact = fields.get("exact", False)
     if not isinstance(exact, bool):
         raise _protocol_error('"exact" is true or false')
-    return Statements(fields.get("id"), sql, parameters, min(per_line, MAX_ROWS_PER_LINE), exact)
+    return Statements(
+        fields.get("id"), sql, parameters, min(per_line, MAX_ROWS_PER_LINE), exact, _arrow(fields)
+    )
+
+
+def _arrow(fields: dict[str, Any]) -> str:
+    arrow = fields.get("arrow", "")
+    if arrow is True:
+        return LOSSLESS  # So nodes ask each other, those of earlier versions too.
+    if arrow not in ("", PLAIN, LOSSLESS):
+        raise _protocol_error(f'"arrow" is "{PLAIN}" or "{LOSSLESS}"')
+    return str(arrow)
 
 
 def _cancel(fields: dict[str, Any]) -> Cancel:

@@ -17,14 +17,13 @@ import json
 import secrets
 import socket
 import weakref
-from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
+from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.groups import Offer
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
@@ -32,18 +31,16 @@ from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
 from duckraft.engine.running.holding import refusal
 from duckraft.engine.sql.statement import Statement
-from duckraft.engine.storage.returning import texts
 from duckraft.engine.storage.rows import HANDED_IN, arrow_rows
-from duckraft.engine.types import Column, Parameters
+from duckraft.engine.types import Parameters
 
-from ..client.session import LineRows, RemoteSession
+from ..client.session import RemoteSession
 from ..client.target import Target
 from ..client.wire import Wire
-from ..lines import replies, requests
-from ..lines.connection import Job, LinesConnection, Message, check_cancelled
+from ..lines import requests
+from ..lines.connection import LinesConnection, Message, wishes_of
 from ..lines.states import State
 from ..server import Server
-from ..spool import Spool
 from .exchange import Exchange
 from .links.links import Links
 from .links.services import Peer
@@ -51,13 +48,8 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.results.opening import WantsArrow
-
 _SERVICE, _WITHOUT_ROWS = "session-with-rows", "session"
 """The second is what nodes of earlier versions know and ask for."""
-_ROWS, _ROWS_END = b'{"rows":"', b'"}'
-_WANTS_ARROW = b'{"arrow": true, '
-"""How the line of a statement begins whose rows are to come as Arrow."""
 _EXCHANGES = b'{"exchange": '
 """How that of a statement begins which offers its rows to other nodes, or reads theirs."""
 _STARTED_S = 10.0
@@ -111,7 +103,7 @@ class NodeSessions:
         connected.setblocking(False)
         wire = Wire(Target(f"node-{node}", sslmode="disable"), connected)
         wire.established()
-        wire.max_line_bytes = _LINE_BYTES_MAX
+        wire.max_line_bytes, wire.takes_arrow = _LINE_BYTES_MAX, takes_rows
         session = NodeSession(wire, takes_rows=takes_rows)
         self._opened.setdefault(node, weakref.WeakSet()).add(session)
         return session
@@ -159,10 +151,17 @@ class NodeSession(RemoteSession):
         self.place = ""
         self._exchange: dict[str, Any] | None = None
 
-    def execute(self, sql: str, parameters: Parameters = None, *, arrow: WantsArrow | None = None) -> Result:
+    def execute(
+        self,
+        sql: str,
+        parameters: Parameters = None,
+        rows: pa.RecordBatchReader | None = None,
+        *,
+        arrow: WantsArrow | None = None,
+    ) -> Result:
         """Run one statement there. Raises errors.Error."""
         try:
-            return super().execute(sql, parameters, arrow=arrow)
+            return super().execute(sql, parameters, rows, arrow=arrow)
         except InterfaceError:
             if not (self.whose and self.closed):
                 raise
@@ -177,8 +176,7 @@ class NodeSession(RemoteSession):
         """Send some rows ahead: the next statement reads all of them as the table HANDED_IN. None: forget them."""
         if rows is None:
             self._set_aside()  # Else both ends might wait for the other one to read.
-        data = b"" if rows is None else b64encode(arrow_rows([rows]).data)
-        self._send(_ROWS + data + _ROWS_END + b"\n")
+        self._send(requests.rows_line(b"" if rows is None else arrow_rows([rows]).data))
 
     def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
         """Run a query there, whose rows other nodes can fetch then. Raises errors.Error."""
@@ -201,20 +199,8 @@ class NodeSession(RemoteSession):
         if self._exchange is not None:
             return {"exchange": self._exchange}
         if isinstance(arrow, Always) and arrow.is_exact:
-            return {"arrow": True}
+            return {"arrow": True}  # As nodes of earlier versions know it, too.
         return super()._wishes(arrow)
-
-    def _streamed(self, reply: dict[str, Any], columns: tuple[Column, ...]) -> Result:
-        if "schema" not in reply:
-            return super()._streamed(reply, columns)
-        from duckraft.engine.results.arrow import ArrowRows  # Late: it needs Arrow, as that does.
-
-        from .arrow_lines import batches, read_schema
-
-        schema = read_schema(reply["schema"])
-        lines = self._rows = LineRows(self, (Column("batch", "VARCHAR"),))
-        rows = ArrowRows(schema, batches(lines), lines.abandon)
-        return Result(columns, str(reply["tag"]), arrow=rows)
 
     @property
     def closed(self) -> bool:
@@ -227,6 +213,7 @@ class NodeConnection(LinesConnection):
     """The end at which the session is. client: who it works for, as the other node says."""
 
     is_limited = False  # The client was counted where it connected.
+    is_trusted = True
 
     def __init__(self, server: Server, client: Client, exchange: Exchange) -> None:
         super().__init__(server)
@@ -237,8 +224,6 @@ class NodeConnection(LinesConnection):
         self._state = State.READY
         self.is_heard_first = False
         self._reader = requests.Reader(_LINE_BYTES_MAX, _read_line)
-        self._kept: Spool | Error | None = None
-        """The rows that came ahead; or why they could not be kept, for the statement that reads them."""
 
     def greet(self) -> None:
         """Nothing has to be said, since both ends know each other."""
@@ -254,10 +239,7 @@ class NodeConnection(LinesConnection):
 
     def handle(self, message: Message) -> None:
         """One request. Raises ConnectionLost."""
-        if isinstance(message, requests.Rows):
-            self._keep(message.data)
-        else:
-            super().handle(message)
+        super().handle(message)
         if self._offer and not self.in_transaction:
             self._withdraw()
 
@@ -265,19 +247,16 @@ class NodeConnection(LinesConnection):
         """Run one statement of a request, over the rows that came ahead if it reads them. Raises errors.Error."""
         if request.exchange is not None:
             return self._exchanging(sql, request.parameters, request.exchange)
-        kept = self._kept
-        arrow: WantsArrow | None = texts if request.exact else None
-        if request.arrow:
-            arrow = exactly
-        if kept is None or HANDED_IN not in sql:
-            return self.session.execute(sql, request.parameters, arrow=arrow)
+        if self._sent is None or HANDED_IN not in sql:
+            return self.session.execute(sql, request.parameters, arrow=wishes_of(request))
         fencing.check(self.session.context, Statement(sql))  # The rows stay, for when it is sent again.
         try:
-            if isinstance(kept, Error):
-                raise kept
-            return self.session.execute(sql, request.parameters, kept.reader(), arrow=arrow)
+            return super().execute(sql, request)
         finally:
-            self._forget()
+            self._forget_rows()
+
+    def _after_statements(self) -> None:
+        """Rows wait for the statement that reads them: others may have to prepare for it."""
 
     def _exchanging(self, sql: str, parameters: Parameters, told: Mapping[str, Any]) -> Result:
         """Run a statement that offers its rows, or reads what others offer. Raises errors.Error."""
@@ -298,49 +277,10 @@ class NodeConnection(LinesConnection):
         self._offers.withdraw(self._offer)
         self._offer = ""
 
-    def _send_rows(self, job: Job, result: Result) -> int:
-        if not result.comes_as_arrow or not job.request.arrow:
-            return super()._send_rows(job, result)
-        from .arrow_lines import line, told_schema
-
-        reader, count = result.fetch_record_batch(), 0
-        notices = self.session.take_notices()
-        schema = told_schema(reader.schema)
-        self.send(replies.header(job.request.id, result.columns, result.tag, -1, None, notices, schema))
-        for batch in reader:
-            check_cancelled(job)
-            self.send(line(batch))
-            count += batch.num_rows
-        return count
-
     def ended(self) -> None:
-        """The connection is over, perhaps before the statement came that its rows were for."""
-        self._forget()
+        """The connection is over."""
         self._withdraw()
         super().ended()
-
-    def _keep(self, data: bytes) -> None:
-        """Rows have come."""
-        if not data:
-            self._forget()
-            return
-        if isinstance(self._kept, Error):
-            return
-        import pyarrow as pa
-
-        if self._kept is None:
-            self._kept = Spool(self.server.database.gateway.scratch.path)
-        try:
-            for batch in pa.ipc.open_stream(b64decode(data)):
-                self._kept.add(batch)
-        except Error as error:
-            self._forget()
-            self._kept = error
-
-    def _forget(self) -> None:
-        if isinstance(self._kept, Spool):
-            self._kept.close()
-        self._kept = None
 
     @property
     def is_private(self) -> bool:
@@ -349,12 +289,8 @@ class NodeConnection(LinesConnection):
 
 
 def _read_line(line: bytes) -> requests.Request | None:
-    """A line from another node: rows are long, and need no parser."""
-    if line.startswith(_ROWS):
-        return requests.Rows(line[len(_ROWS) : -len(_ROWS_END)])
+    """A line from another node."""
     request = requests.read_line(line)
-    if not isinstance(request, requests.Statements):
-        return request
-    if line.startswith(_EXCHANGES):
+    if isinstance(request, requests.Statements) and line.startswith(_EXCHANGES):
         return replace(request, exchange=json.loads(line)["exchange"])
-    return replace(request, arrow=True) if line.startswith(_WANTS_ARROW) else request
+    return request

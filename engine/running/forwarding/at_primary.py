@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ...errors import Error, InterfaceError, OperationalError, SerializationError
 from ...gateway.consistency import Consistency
+from ...results.opening import Always
 from ...results.result import Result
 from ...storage import interruption
 from ...storage.returning import texts
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
     from ...gateway.cluster import Cluster, PrimarySession
     from ...gateway.sessions import Client
+    from ...results.arrow import ArrowRows
     from ..context import Context
     from .destination import Destinations
 
@@ -111,7 +113,9 @@ class AtPrimary:
         (57P03) if it has done nothing for want of a primary, 40003 if nobody knows, 40001 if its transaction is lost.
         """
         session = self.open(context, cluster)
-        wants = None if context.wants_returned is None else texts
+        wants = context.wants_returned
+        if wants is not None and not (isinstance(wants, Always) and not wants.types):
+            wants = texts
         run = partial(session.execute, sql, parameters, arrow=wants)
         result = self._judging(run, is_harmless=is_harmless)
         context.notices.extend(session.take_notices())
@@ -293,11 +297,13 @@ class AtPrimary:
             result.close()
 
         rows = _Rows(result, lambda error: self._judged(error, is_harmless=is_harmless, unknown="40003"))
+        is_arrow = result.comes_as_arrow
         streamed = Result(
             result.columns,
             result.tag,
             rowcount=result.rowcount,
-            source=rows,
+            source=None if is_arrow else rows,
+            arrow=rows.as_arrow() if is_arrow else None,
             on_close=close,
             plan=result.plan,
         )
@@ -320,7 +326,15 @@ class _Rows:
         """All rows that are left. Raises errors.Error."""
         return self._judging(self._result.fetchall)
 
-    def _judging(self, read: Callable[[], list[Row]]) -> list[Row]:
+    def as_arrow(self) -> ArrowRows:
+        """The rows of a result that comes as Arrow."""
+        from ...results.arrow import ArrowRows  # Late: it needs Arrow.
+
+        batches = self._result.batches()
+        judged = iter(lambda: self._judging(lambda: next(batches, None)), None)
+        return ArrowRows(self._result.fetch_record_batch().schema, judged, waits=True)
+
+    def _judging(self, read: Callable[[], T]) -> T:
         try:
             return read()
         except Error as error:

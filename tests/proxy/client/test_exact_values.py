@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.results.opening import always
+from duckraft.engine.storage.returning import texts
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
@@ -30,13 +30,13 @@ def remote() -> Iterator[RemoteSession]:
 def test_months_and_infinity_come_to_those_who_want_them_exactly(remote: RemoteSession) -> None:
     sql = "SELECT INTERVAL 1 MONTH AS i, DATE 'infinity' AS d, [TIMESTAMP_NS '2026-01-31 12:34:56.123456789'] AS t"
     exact = ("1 month", "infinity", ["2026-01-31 12:34:56.123456789"])
-    assert remote.execute(sql, arrow=always).fetchall() == [exact]
+    assert remote.execute(sql, arrow=texts).fetchall() == [exact]
     assert remote.execute(sql).fetchone() != exact
-    table = remote.execute(sql, arrow=always).fetch_arrow_table()
+    table = remote.execute(sql, arrow=texts).fetch_arrow_table()
     assert table["i"].to_pylist() == [(1, 0, 0)]
     assert table["d"].cast("int32").to_pylist() == [2**31 - 1]
     remote.execute("CREATE TEMP TABLE months (i INTERVAL)")
-    given = remote.execute("INSERT INTO months VALUES ('1 month') RETURNING i", arrow=always)
+    given = remote.execute("INSERT INTO months VALUES ('1 month') RETURNING i", arrow=texts)
     assert given.fetchall() == [("1 month",)]
 
 

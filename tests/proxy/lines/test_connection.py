@@ -105,7 +105,7 @@ def test_the_greeting_says_what_is_spoken(running: Serving) -> None:
         greeting = client.read()
     assert greeting.pop("duckraft")
     assert greeting == {
-        "protocol": 1, "login": [], "encrypted": False, "starttls": False, "max_line_bytes": 16 << 20
+        "protocol": 1, "login": [], "encrypted": False, "starttls": False, "max_line_bytes": 16 << 20, "arrow": True
     }  # fmt: skip
 
 

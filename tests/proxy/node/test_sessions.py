@@ -14,9 +14,9 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.opening import exactly
-from duckraft.proxy import spool
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
+from duckraft.proxy.lines import sent_rows
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
@@ -108,7 +108,7 @@ def test_rows_come_as_arrow_with_every_type_as_it_was(serving_pair: Pair) -> Non
 def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
     serving_pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(spool, "_IN_MEMORY_BYTES", 0)
+    monkeypatch.setattr(sent_rows, "_IN_MEMORY_BYTES", 1)
     with serving_pair.here.open(2, BOB, 10) as session:
         session.execute("CREATE TABLE t (a BIGINT)")
         with monkeypatch.context() as there:

@@ -1,0 +1,97 @@
+"""Arrow that a client sends, looked at before DuckDB reads it: that trusts every offset, length and bit pattern.
+
+Promises: what passes has buffers that fit their types, texts in UTF-8, and takes no more memory than it has bytes.
+"""
+
+from __future__ import annotations
+
+import struct
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import pyarrow.types as kinds
+
+from duckraft.engine.errors import DataError, NotSupportedError
+
+_EXTENSION = b"ARROW:extension:name"
+_CANONICAL = frozenset({"arrow.bool8", "arrow.uuid", "arrow.json"})
+_WIDE_INTEGERS = frozenset({"hugeint", "uhugeint"})
+_END_OF_DAY = {"us": 86_400 * 10**6, "ns": 86_400 * 10**9}
+
+# Numbers of fields in the tables of Arrow's Message.fbs.
+_HEADER, _DICTIONARY_DATA, _COMPRESSION = 2, 1, 3
+
+
+def checked_schema(stream: bytes) -> pa.Schema:
+    """The schema of an Arrow stream that is sound. Raises DataError (22P03), NotSupportedError."""
+    try:
+        for message in pa.ipc.MessageReader.open_stream(pa.py_buffer(stream)):
+            _check_is_uncompressed(message)
+        with pa.ipc.open_stream(pa.py_buffer(stream)) as reader:
+            if not reader.schema.names:
+                raise ValueError("they have no columns")
+            for field in reader.schema:
+                _check_type(field, field.name)
+            for batch in reader:
+                batch.validate()
+                for column in batch.columns:
+                    _check_values(column)
+            return reader.schema
+    except (pa.ArrowException, OSError, ValueError, struct.error) as error:
+        raise DataError(f"the rows that were sent are no sound Arrow: {error}", sqlstate="22P03") from None
+
+
+def _check_is_uncompressed(message: pa.ipc.Message) -> None:
+    """A few compressed bytes may stand for any number, and pyarrow tells that only by making room for them."""
+    if message.metadata_version != pa.ipc.MetadataVersion.V5:
+        raise NotSupportedError("rows are taken in version 5 of Arrow's metadata only")
+    if message.type not in ("record batch", "dictionary"):
+        return
+    metadata = message.metadata.to_pybytes()
+    table = _table_in(metadata, struct.unpack_from("<I", metadata)[0], _HEADER)
+    if table is not None and message.type == "dictionary":
+        table = _table_in(metadata, table, _DICTIONARY_DATA)
+    if table is not None and _table_in(metadata, table, _COMPRESSION) is not None:
+        raise NotSupportedError("compressed Arrow is not taken", hint="Send the rows as they are.")
+
+
+def _table_in(flatbuffer: bytes, table: int, field: int) -> int | None:
+    """Where the table begins that a field of another one points to; None if the field is not set."""
+    vtable = table - struct.unpack_from("<i", flatbuffer, table)[0]
+    slot = 4 + 2 * field
+    if slot >= struct.unpack_from("<H", flatbuffer, vtable)[0]:
+        return None
+    offset: int = struct.unpack_from("<H", flatbuffer, vtable + slot)[0]
+    return table + offset + struct.unpack_from("<I", flatbuffer, table + offset)[0] if offset else None
+
+
+def _check_type(field: pa.Field, column: str) -> None:
+    """Refuse the extensions whose bytes DuckDB would take for values of its own without a look."""
+    kind = field.type
+    name = (field.metadata or {}).get(_EXTENSION, b"").decode(errors="replace")
+    if isinstance(kind, pa.OpaqueType):
+        is_integer = kind.type_name in _WIDE_INTEGERS and kind.storage_type == pa.binary(16)
+        name = name if is_integer else kind.type_name or kind.extension_name
+    elif isinstance(kind, pa.BaseExtensionType) and kind.extension_name not in _CANONICAL:
+        name = kind.extension_name
+    if name:
+        raise NotSupportedError(
+            f'column "{column}" has values of the Arrow extension {name}, which a server does not take',
+            hint="Send them as texts, and cast these in the statement.",
+        )
+    if kinds.is_dictionary(kind):
+        _check_type(pa.field("", kind.value_type), column)
+    for at in range(kind.num_fields):
+        _check_type(kind.field(at), column)
+
+
+def _check_values(column: pa.Array) -> None:
+    if not kinds.is_time64(column.type):
+        column.validate(full=True)
+        return
+    # SQL has 24:00:00, which Arrow has not.
+    counts = column.view(pa.int64())
+    counts.validate(full=True)
+    least, most = (one.as_py() or 0 for one in pc.min_max(counts).values())
+    if least < 0 or most > _END_OF_DAY[column.type.unit]:
+        raise ValueError("a time is outside of the day")

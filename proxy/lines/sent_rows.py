@@ -1,0 +1,79 @@
+"""Rows that come ahead of the statement that reads them.
+
+Promises: a few megabytes are in memory, the rest in a file without a name. The statement gets all rows or an error,
+never a part.
+"""
+
+from __future__ import annotations
+
+import binascii
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pyarrow as pa
+
+from duckraft.engine.errors import DataError, Error
+from duckraft.engine.storage.directory import file_error
+from duckraft.engine.storage.rows import unpacked
+
+from .checking import checked_schema
+
+_IN_MEMORY_BYTES = 8 << 20
+_LENGTH_BYTES = 4
+_FAILED = "cannot keep the rows that were sent"
+
+
+class SentRows:
+    """Until `close`. directory: for the file. is_trusted: whether another node sends them, not a client."""
+
+    def __init__(self, directory: Path, *, is_trusted: bool) -> None:
+        self._is_trusted = is_trusted
+        self._file = tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory))  # noqa: SIM115  (it lives as long as this)
+        self._schema: pa.Schema | None = None
+        self._failure: Error | None = None
+
+    def add(self, data: bytes) -> None:
+        """Keep an Arrow stream in base64. What is wrong with it is raised by `reader`."""
+        if self._failure is not None:
+            return
+        try:
+            self._keep(binascii.a2b_base64(data, strict_mode=True))
+        except binascii.Error as error:
+            self.fail(DataError(f"the rows that were sent are not base64: {error}", sqlstate="22P03"))
+        except OSError as error:
+            self.fail(file_error(error, _FAILED))
+        except Error as error:
+            self.fail(error)
+
+    def fail(self, error: Error) -> None:
+        """Some rows are missing, for this reason."""
+        self._failure = self._failure or error
+        self.close()
+
+    def reader(self) -> pa.RecordBatchReader:
+        """All rows, from the first. Raises errors.Error, and so does reading."""
+        if self._failure is not None:
+            raise self._failure
+        return pa.RecordBatchReader.from_batches(self._schema, self._batches())
+
+    def close(self) -> None:
+        """Give them up. Closing twice is fine."""
+        self._file.close()
+
+    def _keep(self, stream: bytes) -> None:
+        schema = pa.ipc.open_stream(stream).schema if self._is_trusted else checked_schema(stream)
+        if self._schema is None:
+            self._schema = schema
+        elif not schema.equals(self._schema):
+            raise DataError("the rows that were sent have not all the same columns", sqlstate="42804")
+        self._file.write(len(stream).to_bytes(_LENGTH_BYTES))
+        self._file.write(stream)
+
+    def _batches(self) -> Iterator[pa.RecordBatch]:
+        try:
+            self._file.seek(0)
+            while length := self._file.read(_LENGTH_BYTES):
+                yield from unpacked(self._file.read(int.from_bytes(length)))
+        except OSError as error:
+            raise file_error(error, _FAILED) from None

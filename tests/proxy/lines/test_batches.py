@@ -1,0 +1,126 @@
+"""Rows as Arrow between a client and its server, both ways."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pyarrow as pa
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import DataError, NotSupportedError, ProgrammingError, QueryCanceledError
+from duckraft.engine.results.opening import Always, always, exactly
+from duckraft.proxy.client import RemoteSession, connect_remote
+from duckraft.proxy.lines.connection import LinesConnection
+from tests.proxy.serving import serving
+
+INSERT = 'INSERT INTO t FROM "rows handed in"'
+TABLE = "CREATE OR REPLACE TABLE t (id BIGINT, name VARCHAR) SHARD BY HASH (id)"
+
+
+@pytest.fixture(scope="module")
+def database() -> Iterator[Database]:
+    with Database.open(shards=2) as database:
+        yield database
+
+
+@pytest.fixture(scope="module")
+def url(database: Database) -> Iterator[str]:
+    with serving(database, LinesConnection) as running:
+        yield f"duckraft://ada@127.0.0.1:{running.port}"
+
+
+@pytest.fixture
+def remote(url: str) -> Iterator[RemoteSession]:
+    with connect_remote(url) as database, database.session() as session:
+        session.execute(TABLE)
+        yield session
+
+
+def rows(count: int, width: int = 1) -> pa.Table:
+    return pa.table(
+        {"id": pa.array(range(count), pa.int64()), "name": pa.array(["x" * width] * count, pa.string())}
+    )
+
+
+def count(session: RemoteSession) -> int:
+    return session.execute("SELECT count(*) FROM t").fetchall()[0][0]
+
+
+@pytest.mark.parametrize("wish", [always, exactly])
+def test_every_type_comes_as_the_same_arrow_as_embedded(
+    database: Database, remote: RemoteSession, wish: Always
+) -> None:
+    query = "SELECT * EXCLUDE (double_array) FROM test_all_types()"  # NaN is not equal to itself.
+    result = remote.execute(query, arrow=wish)
+    assert result.comes_as_arrow
+    with database.session() as embedded:
+        assert result.fetch_arrow_table().equals(embedded.execute(query, arrow=wish).fetch_arrow_table())
+
+
+def test_batches_stay_readable_while_other_statements_run(remote: RemoteSession) -> None:
+    batches = remote.execute("FROM range(100000)", arrow=always).batches()
+    first = next(batches)
+    assert count(remote) == 0
+    assert first.num_rows + sum(batch.num_rows for batch in batches) == 100_000
+
+
+def test_endless_batches_are_cancelled_or_given_up(remote: RemoteSession) -> None:
+    batches = remote.execute("FROM range(1e12::BIGINT)", arrow=always).batches()
+    next(batches)
+    remote.cancel()
+    with pytest.raises(QueryCanceledError):
+        sum(batch.num_rows for batch in batches)
+    remote.execute("FROM range(1e12::BIGINT)", arrow=always).close()
+    assert count(remote) == 0
+
+
+@pytest.mark.parametrize(("many", "width"), [(0, 1), (3, 1), (20_000, 1000)])
+def test_rows_go_ahead_of_their_statement(remote: RemoteSession, many: int, width: int) -> None:
+    assert remote.execute(INSERT, None, rows(many, width).to_reader()).rowcount == many
+    found = remote.execute("SELECT count(DISTINCT id), coalesce(sum(length(name)), 0) FROM t").fetchall()
+    assert found == [(many, many * width)]
+    with pytest.raises(ProgrammingError, match="does not exist"):
+        remote.execute(INSERT)
+
+
+def test_a_query_reads_them_too(remote: RemoteSession) -> None:
+    result = remote.execute(
+        'SELECT id FROM "rows handed in"', None, rows(300_000).to_reader(1000), arrow=always
+    )
+    assert result.fetch_arrow_table() == rows(300_000).select(["id"])
+
+
+@pytest.mark.parametrize("cancels", [False, True])
+def test_none_count_of_rows_that_do_not_come_to_their_end(remote: RemoteSession, cancels: bool) -> None:
+    def batches() -> Iterator[pa.RecordBatch]:
+        yield from rows(5).to_batches()
+        if not cancels:
+            raise ValueError("no more")
+        remote.cancel()
+        yield from rows(5).to_batches()
+
+    with pytest.raises(QueryCanceledError if cancels else ValueError):
+        remote.execute(INSERT, None, pa.RecordBatchReader.from_batches(rows(0).schema, batches()))
+    remote.execute(INSERT, None, rows(2).to_reader())
+    assert count(remote) == 2
+
+
+def test_a_row_that_fits_into_no_line_is_refused(remote: RemoteSession) -> None:
+    with pytest.raises(ProgrammingError, match="one row takes") as caught:
+        remote.execute(INSERT, None, rows(1, 13 << 20).to_reader())
+    assert (caught.value.sqlstate, count(remote)) == ("54000", 0)
+
+
+def test_one_bad_line_fails_the_statement(remote: RemoteSession) -> None:
+    remote._send(b'{"rows": "no base64"}\n')
+    with pytest.raises(DataError, match="not base64"):
+        remote.execute(INSERT, None, rows(2).to_reader())
+    assert count(remote) == 0
+
+
+def test_a_server_of_an_earlier_version_is_sent_no_rows(remote: RemoteSession) -> None:
+    remote._wire.takes_arrow = False
+    with pytest.raises(NotSupportedError, match="earlier version"):
+        remote.execute(INSERT, None, rows(2).to_reader())
+    assert count(remote) == 0
