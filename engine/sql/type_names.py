@@ -1,0 +1,165 @@
+"""The names of DuckDB's types, taken apart.
+
+Promises: `parse_type` reads every name that DuckDB gives to a column, and the usual other spellings of scalar types; a
+name that it does not know is a type without parts, never an error.
+Leaves to others: how values of a type look on a wire.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import TypeVar
+
+from ..errors import ProgrammingError
+
+_TOKEN = re.compile(
+    r"""\s*(?:"(?P<quoted>(?:[^"]|"")*)"|'(?P<string>(?:[^']|'')*)'|(?P<other>[^\s"'()\[\],]+|.))"""
+)
+
+_OTHER_SPELLINGS = {
+    "INT": "INTEGER", "INT4": "INTEGER", "SIGNED": "INTEGER", "INT8": "BIGINT", "LONG": "BIGINT",
+    "INT2": "SMALLINT", "SHORT": "SMALLINT", "INT1": "TINYINT", "INT128": "HUGEINT",
+    "FLOAT4": "FLOAT", "REAL": "FLOAT", "FLOAT8": "DOUBLE", "DOUBLE PRECISION": "DOUBLE",
+    "NUMERIC": "DECIMAL", "TEXT": "VARCHAR", "STRING": "VARCHAR", "CHAR": "VARCHAR", "BPCHAR": "VARCHAR",
+    "BYTEA": "BLOB", "BINARY": "BLOB", "VARBINARY": "BLOB", "BOOL": "BOOLEAN", "LOGICAL": "BOOLEAN",
+    "TIMESTAMPTZ": "TIMESTAMP WITH TIME ZONE", "TIMETZ": "TIME WITH TIME ZONE", "DATETIME": "TIMESTAMP",
+    "BITSTRING": "BIT", "GUID": "UUID",
+}  # fmt: skip
+
+_MAX_DEPTH = 100
+
+_REMEMBERED_CHARACTERS = 1000
+"""Longer names are parsed each time: who sends many must not fill the memory with them."""
+
+_One = TypeVar("_One")
+
+
+@dataclass(frozen=True, slots=True)
+class Type:
+    """A type. name: upper case, without parts; `LIST` for `T[]`, `ARRAY` for `T[3]`.
+
+    parts: of a LIST or ARRAY its element; of a MAP key and value; of a STRUCT, TUPLE or UNION its members. names: of a
+    STRUCT's or UNION's members. numbers: precision and scale of a DECIMAL, as far as they are given; the length of an
+    ARRAY. texts: the values of an ENUM; the reference system of a GEOMETRY.
+    """
+
+    name: str
+    parts: tuple[Type, ...] = ()
+    names: tuple[str, ...] = ()
+    numbers: tuple[int, ...] = ()
+    texts: tuple[str, ...] = ()
+
+
+def parse_type(text: str) -> Type:
+    """The type of this name. Raises ProgrammingError (42601) for a text that is no name of a type."""
+    return _remembered(text) if len(text) <= _REMEMBERED_CHARACTERS else _Parser(text).parse()
+
+
+@lru_cache(maxsize=2048)
+def _remembered(text: str) -> Type:
+    return _Parser(text).parse()
+
+
+class _Parser:
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._tokens = [
+            (str(match.lastgroup), str(match[str(match.lastgroup)]))
+            for match in _TOKEN.finditer(text.strip())
+        ]
+        self._next = 0
+        self._depth = 0
+
+    def parse(self) -> Type:
+        found = self._type()
+        if self._next < len(self._tokens):
+            raise self._error()
+        return found
+
+    def _type(self) -> Type:
+        self._depth += 1
+        if self._depth > _MAX_DEPTH:
+            raise self._error()
+        found = self._base()
+        while self._takes("["):
+            if self._takes("]"):
+                found = Type("LIST", (found,))
+            else:
+                length = self._number()
+                self._expect("]")
+                found = Type("ARRAY", (found,), numbers=(length,))
+        self._depth -= 1
+        return found
+
+    def _base(self) -> Type:
+        kind, text = self._token()
+        if kind == "string" or text in ("(", ")", "[", "]", ","):
+            raise self._error()
+        if kind == "quoted":
+            return Type(text.replace('""', '"').upper())
+        words = [text.upper()]
+        while self._peek() not in (None, "(", ")", "[", "]", ","):
+            words.append(self._token()[1].upper())
+        name = " ".join(words)
+        name = _OTHER_SPELLINGS.get(name, name)
+        if not self._takes("("):
+            return Type(name)
+        match name:
+            case "STRUCT" | "UNION":
+                members = self._list(self._member)
+                return Type(name, tuple(part for _, part in members), tuple(member for member, _ in members))
+            case "MAP" | "TUPLE":
+                return Type(name, tuple(self._list(self._type)))
+            case "DECIMAL":
+                return Type(name, numbers=tuple(self._list(self._number)))
+        tokens = [] if self._takes(")") else self._list(self._token)
+        return Type(name, texts=tuple(text.replace("''", "'") for kind, text in tokens if kind == "string"))
+
+    def _list(self, one: Callable[[], _One]) -> list[_One]:
+        """What stands between the parenthesis that was read and its partner, parted by commas."""
+        found = [one()]
+        while self._takes(","):
+            found.append(one())
+        self._expect(")")
+        return found
+
+    def _member(self) -> tuple[str, Type]:
+        kind, text = self._token()
+        return (text.replace('""', '"') if kind == "quoted" else text), self._type()
+
+    def _number(self) -> int:
+        _, text = self._token()
+        if not text.isdecimal() or len(text) > 9:
+            raise self._error()
+        return int(text)
+
+    def _token(self) -> tuple[str, str]:
+        if self._next >= len(self._tokens):
+            raise self._error()
+        self._next += 1
+        return self._tokens[self._next - 1]
+
+    def _peek(self) -> str | None:
+        """The next token; a text that stands in quotes is not taken for a sign."""
+        if self._next >= len(self._tokens):
+            return None
+        kind, text = self._tokens[self._next]
+        return text if kind == "other" else f"{kind} {text}"
+
+    def _takes(self, sign: str) -> bool:
+        found = self._peek() == sign
+        self._next += found
+        return found
+
+    def _expect(self, sign: str) -> None:
+        if not self._takes(sign):
+            raise self._error()
+
+    def _error(self) -> ProgrammingError:
+        shown = self._text if len(self._text) <= 80 else f"{self._text[:80]}…"
+        return ProgrammingError(
+            f'"{shown}" is no type', sqlstate="42601", hint="Give one such as DECIMAL(10,2)."
+        )

@@ -1,0 +1,1 @@
+"""Quack, the protocol by which a DuckDB is the client of a server."""

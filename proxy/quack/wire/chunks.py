@@ -1,0 +1,115 @@
+"""Chunks, the unit in which rows travel: {100: how many rows, 101: the types, 102: a vector for each}.
+
+Promises: no chunk that is written or taken has more than `CHUNK_ROWS` rows, of which a client would crash, or none.
+Leaves to others: the vectors (`writing.py`, `reading.py`); whether the types are those that a statement expects.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from dataclasses import field as attribute
+
+import pyarrow as pa
+
+from duckraft.engine.errors import invariant
+from duckraft.engine.types import Row
+
+from .arriving import arrow_schema
+from .reading import read_vector
+from .serial import END, Bytes, Reader, field, listed, unsigned
+from .type_bytes import read_type, type_bytes
+from .types import LogicalType
+from .values import array_of
+from .writing import vector
+
+CHUNK_ROWS = 2048
+
+_CONSTANT = field(90) + unsigned(2)
+
+
+@dataclass(frozen=True, slots=True)
+class Chunk:
+    """Some rows as they are sent. rows: how many."""
+
+    rows: int
+    data: Bytes = attribute(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ReadChunk(Chunk):
+    """One that has come. batch: its values, in the `arrow_schema` of its types."""
+
+    types: tuple[LogicalType, ...]
+    batch: pa.RecordBatch = attribute(repr=False, compare=False)
+
+
+def chunks_of(batch: pa.RecordBatch, types: Sequence[LogicalType], version: int) -> list[Chunk]:
+    """The rows of a batch. types: of its columns, as the client knows them. Raises errors.Error."""
+    return _cut(batch.columns, types, version)
+
+
+def chunks_of_rows(rows: Sequence[Row], types: Sequence[LogicalType], version: int) -> list[Chunk]:
+    """As `chunks_of`, for Python's values as a result of the engine has them."""
+    return _cut([array_of([row[at] for row in rows], kind) for at, kind in enumerate(types)], types, version)
+
+
+def null_chunks(kind: LogicalType, count: int) -> list[Chunk]:
+    """So many rows of one column that is NULL. They take a few bytes for each chunk, in every version."""
+    head, null = _before_vectors([kind]), vector(array_of([None], kind), kind, 1)(0, 1)
+    whole, rest = divmod(count, CHUNK_ROWS)
+    full, last = (_chunk(rows, [head, _CONSTANT, *null]) for rows in (CHUNK_ROWS, rest))
+    return [full] * whole + [last] * (rest > 0)
+
+
+def _cut(arrays: Sequence[pa.Array], types: Sequence[LogicalType], version: int) -> list[Chunk]:
+    invariant(types, "a chunk has a column")
+    vectors = [vector(array, kind, version) for array, kind in zip(arrays, types, strict=True)]
+    head, count = _before_vectors(types), len(arrays[0])
+    chunks = []
+    for start in range(0, count, CHUNK_ROWS):
+        stop = min(start + CHUNK_ROWS, count)
+        chunks.append(_chunk(stop - start, [head, *(piece for one in vectors for piece in one(start, stop))]))
+    return chunks
+
+
+def _before_vectors(types: Sequence[LogicalType]) -> bytes:
+    return field(101) + listed(map(type_bytes, types)) + field(102) + unsigned(len(types))
+
+
+def _chunk(rows: int, pieces: Sequence[Bytes]) -> Chunk:
+    return Chunk(rows, b"".join([field(100) + unsigned(rows), *pieces, END]))
+
+
+class ChunkReader:
+    """Reads the chunks of one message. Each tells its types anew; they are taken apart only where they change."""
+
+    def __init__(self, reader: Reader) -> None:
+        self._reader = reader
+        self._told = b""
+        self._types: tuple[LogicalType, ...] = ()
+        self._schema = pa.schema([])
+
+    def read(self) -> ReadChunk:
+        """The chunk that comes next. Raises errors.Error."""
+        reader = self._reader
+        start = reader.at
+        rows = reader.expect(100, "a chunk").unsigned()
+        if not 0 < rows <= CHUNK_ROWS:
+            raise reader.error(f"a chunk has {rows} rows, not 1 to {CHUNK_ROWS}")
+        reader.expect(101, "a chunk")
+        if not (self._told and reader.takes(self._told)):
+            self._read_types()
+        count = reader.expect(102, "a chunk").unsigned()
+        if not count or count != len(self._types):
+            raise reader.error(f"a chunk has {len(self._types)} types and {count} vectors")
+        arrays = [read_vector(reader, kind, rows) for kind in self._types]
+        reader.end("a chunk")
+        batch = pa.RecordBatch.from_arrays(arrays, schema=self._schema)
+        return ReadChunk(rows, memoryview(reader.data)[start : reader.at], self._types, batch)
+
+    def _read_types(self) -> None:
+        reader = self._reader
+        start = reader.at
+        self._types = reader.listed(lambda: read_type(reader))
+        self._told, self._schema = reader.data[start : reader.at], arrow_schema(self._types)

@@ -1,0 +1,108 @@
+"""Whole messages to bytes and back: a header, a body, and for some the chunks behind it.
+
+Promises: any bytes give a message or an `errors.Error`: 08P01 for what no DuckDB sends, 54000 for what is too large,
+0A000 for a type that is not known here.
+Leaves to others: which version a session speaks, and whether a message may come now.
+"""
+
+from __future__ import annotations
+
+from typing import Any, cast, get_args
+
+from duckraft.engine.errors import OperationalError
+
+from .chunks import ChunkReader
+from .fields import CHUNKS_BEHIND, INDEX, Layout
+from .layouts import LAYOUTS, VERSIONS
+from .messages import Header, Kind, Message, Request, Response
+from .serial import END, Bytes, Reader, field, text, unsigned
+
+_BY_CLASS = {(version, one.message): one for version, layouts in LAYOUTS.items() for one in layouts}
+_REQUESTS = {
+    (version, one.kind): one for (version, kind), one in _BY_CLASS.items() if kind in get_args(Request)
+}
+_RESPONSES = {
+    (version, one.kind): one for (version, kind), one in _BY_CLASS.items() if kind in get_args(Response)
+}
+
+
+def encode(
+    message: Message, version: int, connection_id: str = "", client_query_id: int | None = None
+) -> bytes:
+    """A message as bytes, without the fields that this version does not have."""
+    layout = _BY_CLASS[version, type(message)]
+    pieces: list[Bytes] = [field(1), unsigned(layout.kind)]
+    if connection_id:
+        pieces += field(2), text(connection_id)
+    pieces += field(3), *INDEX.write(client_query_id), END
+    behind = []
+    for one in layout.fields:
+        value = getattr(message, one.name)
+        # An index of 0 is not one that is unset.
+        if one.is_always or (value is not None if one.form is INDEX else value):
+            pieces += field(one.number), *one.form.write(value)
+            if one.form is CHUNKS_BEHIND:
+                behind = [chunk.data for chunk in value]
+    return b"".join([*pieces, END, *behind])
+
+
+def read_header(body: bytes) -> Header:
+    """The header of a message, which tells its session and so its version. Raises errors.Error."""
+    return _read_header(Reader(body))
+
+
+def decode_request(body: bytes, version: int) -> Request:
+    """What a client has sent. A request for a session is read whatever the version is. Raises errors.Error."""
+    reader = Reader(body)
+    kind = _read_header(reader).kind
+    layout = _REQUESTS.get((max(VERSIONS) if kind is Kind.CONNECTION_REQUEST else version, kind))
+    if layout is None:
+        raise _unsupported(f"for server: {kind.name} in version {version}")
+    return cast("Request", _read_body(reader, layout))
+
+
+def decode_response(body: bytes, version: int) -> Response:
+    """What a server has answered. Raises errors.Error."""
+    reader = Reader(body)
+    kind = _read_header(reader).kind
+    layout = _RESPONSES.get((version, kind))
+    if layout is None:
+        raise _unsupported(f"for client: {kind.name} in version {version}")
+    return cast("Response", _read_body(reader, layout))
+
+
+def _unsupported(what: str) -> OperationalError:
+    return OperationalError(f"Unsupported message type {what}", sqlstate="08P01")
+
+
+def _read_header(reader: Reader) -> Header:
+    number = reader.expect(1, "the header").unsigned()
+    try:
+        kind = Kind(number)
+    except ValueError:
+        raise _unsupported(f"for server: {number}") from None
+    connection_id = reader.text() if reader.has(2) else ""
+    header = Header(kind, connection_id, INDEX.read(reader.expect(3, "the header")))
+    reader.end("the header")
+    return header
+
+
+def _read_body(reader: Reader, layout: Layout) -> Message:
+    of = layout.message.__name__
+    values: dict[str, Any] = {}
+    behind = None
+    for one in layout.fields:
+        if one.is_always:
+            reader.expect(one.number, of)
+        elif not reader.has(one.number):
+            values[one.name] = one.form.default
+            continue
+        values[one.name] = one.form.read(reader)
+        if one.form is CHUNKS_BEHIND:
+            behind = one.name
+    reader.end(of)
+    if behind is not None:
+        values[behind] = reader.repeated(values[behind], ChunkReader(reader).read)
+    if reader.left:
+        raise reader.error(f"{reader.left} bytes follow the end of {of}")
+    return layout.message(**values)

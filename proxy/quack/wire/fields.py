@@ -1,0 +1,99 @@
+"""What the layout of a message is made of: numbered fields, and the forms of their values.
+
+Leaves to others: which message has which (`layouts.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from .chunks import Chunk, ChunkReader, ReadChunk
+from .messages import Kind, Message
+from .serial import END, PRESENT, UNSET, Bytes, Reader, field, listed, pair, signed, text, unsigned
+from .type_bytes import read_type, type_bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Form:
+    """How values of some kind are written and read. default: what a field that is left out means.
+
+    write: gives pieces, so that rows are copied once, when the message is put together.
+    """
+
+    write: Callable[[Any], Sequence[Bytes]]
+    read: Callable[[Reader], Any]
+    default: Any
+
+
+@dataclass(frozen=True, slots=True)
+class Field:
+    """A field of a message. name: of the attribute. is_always: whether it is there even with the default."""
+
+    number: int
+    name: str
+    form: Form
+    is_always: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """A message of one version. fields: by ascending numbers."""
+
+    kind: Kind
+    message: type[Message]
+    fields: tuple[Field, ...] = ()
+
+
+def _read_index(reader: Reader) -> int | None:
+    value = reader.unsigned()
+    return None if value == UNSET else value
+
+
+def _wrapped(chunk: Chunk) -> list[Bytes]:
+    return [PRESENT + field(300), chunk.data, END]
+
+
+def _read_wrapped(reader: Reader, chunks: ChunkReader) -> ReadChunk:
+    if not reader.boolean():
+        raise reader.error("a chunk is missing")
+    reader.expect(300, "a chunk's wrapper")
+    chunk = chunks.read()
+    reader.end("a chunk's wrapper")
+    return chunk
+
+
+def _read_all_wrapped(reader: Reader) -> tuple[ReadChunk, ...]:
+    chunks = ChunkReader(reader)
+    return reader.listed(lambda: _read_wrapped(reader, chunks))
+
+
+TEXT = Form(lambda value: [text(value)], Reader.text, "")
+NUMBER = Form(lambda value: [unsigned(value)], Reader.unsigned, 0)
+BOOLEAN = Form(lambda value: [bytes([value])], Reader.boolean, False)
+INDEX = Form(lambda value: [unsigned(UNSET if value is None else value)], _read_index, None)
+HUGEINT = Form(
+    lambda value: [signed(value >> 64), unsigned(value & (2**64 - 1))],
+    lambda reader: reader.signed() << 64 | reader.unsigned(),
+    0,
+)
+TEXTS = Form(lambda values: [listed(map(text, values))], lambda reader: reader.listed(reader.text), ())
+PAIRS = Form(
+    lambda values: [listed(pair(text(key), text(value)) for key, value in values)],
+    lambda reader: reader.listed(lambda: reader.pair(reader.text)),
+    (),
+)
+TYPES = Form(
+    lambda values: [listed(map(type_bytes, values))],
+    lambda reader: reader.listed(lambda: read_type(reader)),
+    (),
+)
+CHUNK = Form(_wrapped, lambda reader: _read_wrapped(reader, ChunkReader(reader)), None)
+CHUNKS = Form(
+    lambda chunks: [unsigned(len(chunks)), *(piece for chunk in chunks for piece in _wrapped(chunk))],
+    _read_all_wrapped,
+    (),
+)
+CHUNKS_BEHIND = Form(lambda chunks: [unsigned(len(chunks))], Reader.unsigned, ())
+"""Only their number is in the field: the chunks follow the body."""

@@ -1,0 +1,147 @@
+"""The two parts of vectors that have varints for each row: strings in the list form, and the entries of lists.
+
+They are written and read by kernels of numpy and Arrow, many rows at once.
+Leaves to others: the fields around them (`writing.py`, `reading.py`).
+"""
+
+from __future__ import annotations
+
+import numpy as np
+import pyarrow as pa
+
+from .arrays import Numbers, Valid, as_bytes, assembled, numbers, offsets_of
+from .serial import END, Reader, field
+
+_VARINT_BYTES = 5
+"""Enough for the length of a string, and for a place in the lists of one chunk."""
+_NULL_VIEW = (1 | 0x80 << 32, 0)
+"""The view of the one byte that DuckDB writes for a NULL."""
+_OFFSET, _LENGTH = field(100), field(101)
+_ENTRY_BYTES_MAX = len(_OFFSET + _LENGTH + END) + 2 * 10
+_LOW_BYTES = 6
+"""How many bytes of an entry are below 0x80: those of its two field ids, and the last of each varint."""
+
+
+def _varints(values: Numbers) -> tuple[Numbers, Numbers]:
+    """Numbers as ULEB128: the bytes of each as one number, and how many they are."""
+    words, sizes = values & 0x7F, np.ones(len(values), np.uint64)
+    for at in range(1, -(-int(values.max(initial=0)).bit_length() // 7)):
+        rest = values >> np.uint64(7 * at)
+        goes_on = (rest > 0).astype(np.uint64)
+        words |= goes_on << np.uint64(8 * at - 1) | (rest & 0x7F) << np.uint64(8 * at)
+        sizes += goes_on
+    return words, sizes
+
+
+def written_strings(array: pa.Array, valid: Valid) -> tuple[memoryview, Numbers]:
+    """Each string behind its length; and where each length starts.
+
+    Arrow does the copying. Its view of a short string has the length and the bytes in itself, so one is made up for
+    each varint, and stands before the view of the string. A cast then writes them all in a row.
+    """
+    if not len(array):
+        return memoryview(b""), np.zeros(1, np.int64)
+    if not pa.types.is_string_view(array.type):
+        array = array.cast(pa.binary_view())
+    views = np.zeros((len(array), 4), np.uint64)
+    given = numbers(array, "V16").view(np.uint64)
+    views[:, 2], views[:, 3] = given[::2], given[1::2]
+    if valid is not None:
+        views[~valid, 2:] = _NULL_VIEW
+    words, sizes = _varints(views[:, 2] & 0xFFFFFFFF)
+    views[:, 0] = sizes | words << np.uint64(32)
+    if sizes.max() == _VARINT_BYTES:
+        views[:, 1] = words >> np.uint64(32)
+    buffers = [None, pa.py_buffer(views), *array.buffers()[2:]]
+    joined = pa.Array.from_buffers(pa.binary_view(), 2 * len(array), buffers).cast(pa.large_binary())
+    return memoryview(joined.buffers()[2]).cast("B"), numbers(joined, np.int64, 1)[::2]
+
+
+def read_strings(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
+    """So many strings in the list form: their bytes in a row, and their lengths. Raises errors.Error."""
+    data, first = reader.data, reader.at
+    # Each length tells where the next is, so no kernel finds them. This loop does nothing else.
+    at, starts = first, [0] * count
+    longer: list[int] = []
+    try:
+        for row in range(count):
+            starts[row] = at
+            length = data[at]
+            if length < 0x80:
+                at += length + 1
+            else:
+                reader.at = at
+                length = reader.unsigned()
+                longer += range(at + 1, reader.at)
+                at = reader.at + length
+    except IndexError:
+        at = len(data) + 1
+    reader.at = first
+    if at > len(data):
+        raise reader.error("strings go beyond the end")
+    written = np.frombuffer(reader.take(at - first), np.uint8)
+    bounds = np.array([*starts, at], np.int64) - first
+    more = np.array(longer, np.int64) - first
+    is_value = np.ones(len(written), np.bool_)
+    is_value[bounds[:-1]] = is_value[more] = False
+    return written[is_value], np.diff(bounds - np.searchsorted(more, bounds)) - 1
+
+
+def written_entries(offsets: Numbers, lengths: Numbers) -> memoryview:
+    """The objects {100: offset, 101: length}, one after the other."""
+    # Each is two words, a field id and a varint in each, and the end of the object in the second.
+    words = np.empty((len(offsets), 2), np.uint64)
+    sizes = np.empty_like(words)
+    for at, (number, values) in enumerate(((100, offsets), (101, lengths))):
+        varints, counts = _varints(values.astype(np.uint64))
+        words[:, at], sizes[:, at] = varints << np.uint64(16) | np.uint64(number), counts + 2
+    cells = np.full((len(offsets), 18), 0xFF, np.uint8)
+    cells[:, :16] = words.view(np.uint8)
+    is_used = np.ones(cells.shape, np.bool_)
+    is_used[:, :16] = (np.arange(8, dtype=np.uint64) < sizes[:, :, None]).reshape(-1, 16)
+    return as_bytes(cells[is_used])
+
+
+def read_entries(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
+    """So many entries of lists: their offsets and lengths, as unsigned numbers. Raises errors.Error."""
+    if not count:
+        return np.zeros(0, np.uint64), np.zeros(0, np.uint64)
+    window = np.frombuffer(reader.data, np.uint8, min(reader.left, count * _ENTRY_BYTES_MAX), reader.at)
+    low = np.flatnonzero(window[: -len(END)] < 0x80)[: count * _LOW_BYTES]
+    if len(low) == count * _LOW_BYTES:
+        offset_last, length_last = low[2::_LOW_BYTES], low[5::_LOW_BYTES]
+        bounds = np.concatenate(([0], length_last + 1 + len(END)))
+        marks = ((bounds[:-1], _OFFSET), (offset_last + 1, _LENGTH), (length_last + 1, END))
+        if all(_stands_at(window, places, mark) for places, mark in marks):
+            offsets = _numbers_in(window, bounds[:-1] + 2, offset_last)
+            lengths = _numbers_in(window, offset_last + 3, length_last)
+            reader.take(int(bounds[-1]))
+            return offsets, lengths
+    raise reader.error(f"expected {count} entries of lists, each with the fields 100 and 101")
+
+
+def _stands_at(window: Numbers, places: Numbers, mark: bytes) -> bool:
+    return all((window.take(places + at, mode="clip") == byte).all() for at, byte in enumerate(mark))
+
+
+def _numbers_in(window: Numbers, first: Numbers, last: Numbers) -> Numbers:
+    """The varints between these places. One that is too long for a place in a list is the greatest number."""
+    values = np.zeros(len(first), np.uint64)
+    spans = last - first
+    for at in range(min(int(spans.max()) + 1, _VARINT_BYTES)):
+        digits = window[np.minimum(first + at, last)] & 0x7F
+        values |= np.where(at <= spans, digits, 0).astype(np.uint64) << np.uint64(7 * at)
+    values[spans >= _VARINT_BYTES] = 2**64 - 1
+    return values
+
+
+def without_nulls(data: Numbers, lengths: Numbers, valid: Valid) -> tuple[Numbers, Numbers]:
+    """Strings in a row, without the bytes that stand for NULLs."""
+    if valid is None or not lengths[~valid].any():
+        return data, lengths
+    return data[np.repeat(valid, lengths)], np.where(valid, lengths, 0)
+
+
+def strings(kind: pa.DataType, data: Numbers, lengths: Numbers, valid: Valid) -> pa.Array:
+    """The array of strings that stand in a row."""
+    return assembled(kind, len(lengths), valid, [offsets_of(lengths).astype(np.int32), data])

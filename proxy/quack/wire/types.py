@@ -1,0 +1,227 @@
+"""DuckDB's logical types as Quack has them: from their names, back to SQL, and what each client knows of them.
+
+Promises: two types are equal where DuckDB's are, so whatever their collations.
+Leaves to others: their bytes (`type_bytes.py`), and those of their values (`writing.py`, `reading.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from enum import IntEnum
+
+from duckraft.engine.errors import NotSupportedError
+from duckraft.engine.sql.type_names import Type, parse_type
+from duckraft.engine.types import quote_identifier, quote_string
+
+
+class Id(IntEnum):
+    """What kind of type one is, by DuckDB's numbers. The names are those of SQL."""
+
+    NULL = 1
+    BOOLEAN = 10
+    TINYINT = 11
+    SMALLINT = 12
+    INTEGER = 13
+    BIGINT = 14
+    DATE = 15
+    TIME = 16
+    TIMESTAMP_S = 17
+    TIMESTAMP_MS = 18
+    TIMESTAMP = 19
+    TIMESTAMP_NS = 20
+    DECIMAL = 21
+    FLOAT = 22
+    DOUBLE = 23
+    VARCHAR = 25
+    BLOB = 26
+    INTERVAL = 27
+    UTINYINT = 28
+    USMALLINT = 29
+    UINTEGER = 30
+    UBIGINT = 31
+    TIMESTAMPTZ = 32
+    TIMESTAMPTZ_NS = 33
+    TIMETZ = 34
+    TIME_NS = 35
+    BIT = 36
+    BIGNUM = 39
+    UHUGEINT = 49
+    HUGEINT = 50
+    UUID = 54
+    GEOMETRY = 60
+    STRUCT = 100
+    LIST = 101
+    MAP = 102
+    ENUM = 104
+    UNION = 107
+    ARRAY = 108
+    VARIANT = 109
+    TUPLE = 110
+
+
+STRINGS = frozenset({Id.VARCHAR, Id.BLOB, Id.BIT, Id.BIGNUM, Id.GEOMETRY})
+"""Types whose values are bytes of any length."""
+STRUCTS = frozenset({Id.STRUCT, Id.TUPLE, Id.UNION, Id.VARIANT})
+"""Types whose vectors have one for each member."""
+LISTS = frozenset({Id.LIST, Id.MAP})
+
+JSON = "JSON"
+"""The alias that makes a VARCHAR JSON."""
+
+_SPELLED_OUT = {Id.TIMESTAMPTZ: "TIMESTAMP WITH TIME ZONE", Id.TIMETZ: "TIME WITH TIME ZONE"}
+_BY_NAME = {_SPELLED_OUT.get(one, one.name): one for one in Id}
+
+
+@dataclass(frozen=True, slots=True)
+class LogicalType:
+    """A type.
+
+    children, names: the members of a STRUCT, TUPLE, UNION or VARIANT, of which a UNION's first is its tag; or, without
+    a name, the element of a LIST or ARRAY, and the STRUCT(key, value) of a MAP. size: the length of an ARRAY, the
+    digits of a DECIMAL. labels: the values of an ENUM. crs: the reference system of a GEOMETRY.
+    """
+
+    id: Id
+    children: tuple[LogicalType, ...] = ()
+    names: tuple[str, ...] = ()
+    size: int = 0
+    scale: int = 0
+    labels: tuple[str, ...] = ()
+    crs: str = ""
+    alias: str = ""
+    collation: str = field(default="", compare=False)
+
+    @property
+    def child(self) -> LogicalType:
+        """The element of a LIST, MAP or ARRAY."""
+        return self.children[0]
+
+    @property
+    def members(self) -> Iterator[tuple[str, LogicalType]]:
+        """Names and types of the members."""
+        return zip(self.names, self.children, strict=True)
+
+    @property
+    def is_tuple(self) -> bool:
+        """Whether it has members without names. Before DuckDB 2.0 that is a STRUCT."""
+        return self.id is Id.TUPLE or (self.id is Id.STRUCT and "" in self.names)
+
+    @property
+    def sql(self) -> str:
+        """Its name in SQL."""
+        match self.id:
+            case Id.NULL:
+                return '"NULL"'
+            case Id.VARCHAR if self.alias == JSON:
+                return JSON
+            case Id.DECIMAL:
+                return f"DECIMAL({self.size},{self.scale})"
+            case Id.ENUM:
+                return f"ENUM({', '.join(map(quote_string, self.labels))})"
+            case Id.GEOMETRY if self.crs:
+                return f"GEOMETRY({quote_string(self.crs)})"
+            case Id.LIST | Id.ARRAY:
+                return f"{self.child.sql}[{self.size or ''}]"
+            case Id.MAP:
+                return f"MAP({', '.join(part.sql for part in self.child.children)})"
+            case Id.STRUCT | Id.TUPLE if self.children and self.is_tuple:
+                return f"TUPLE({', '.join(part.sql for part in self.children)})"
+            case Id.STRUCT | Id.UNION if self.children:
+                members = list(self.members)[self.id is Id.UNION :]
+                told = ", ".join(f"{quote_identifier(name)} {part.sql}" for name, part in members)
+                return f"{self.id.name}({told})"
+        return _SPELLED_OUT.get(self.id, self.id.name)
+
+    def walk(self) -> Iterator[LogicalType]:
+        """Itself, and all types inside it."""
+        yield self
+        for child in self.children:
+            yield from child.walk()
+
+
+def _struct(**members: LogicalType) -> LogicalType:
+    return LogicalType(Id.STRUCT, tuple(members.values()), tuple(members))
+
+
+def _list(element: LogicalType) -> LogicalType:
+    return LogicalType(Id.LIST, (element,))
+
+
+TAG = LogicalType(Id.UTINYINT)
+"""The first member of a UNION."""
+
+_INDEX = LogicalType(Id.UINTEGER)
+VARIANT = replace(
+    _struct(
+        keys=_list(LogicalType(Id.VARCHAR)),
+        children=_list(_struct(keys_index=_INDEX, values_index=_INDEX)),
+        values=_list(_struct(type_id=TAG, byte_offset=_INDEX)),
+        data=LogicalType(Id.BLOB),
+    ),
+    id=Id.VARIANT,
+)
+
+
+def logical_type(name: str) -> LogicalType:
+    """The type that DuckDB calls so. Raises NotSupportedError for one that Quack is not spoken in here."""
+    return _of(parse_type(name))
+
+
+def _of(parsed: Type) -> LogicalType:
+    if parsed.name == JSON:
+        return LogicalType(Id.VARCHAR, alias=JSON)
+    name, _, collation = parsed.name.partition(" COLLATE ")
+    kind = _BY_NAME.get(name)
+    parts = tuple(map(_of, parsed.parts))
+    match kind:
+        case None:
+            raise NotSupportedError(
+                f"values of type {parsed.name} cannot be sent by Quack",
+                hint="Cast them to another type, such as VARCHAR.",
+            )
+        case Id.DECIMAL:
+            digits, scale = (*parsed.numbers, 0)[:2] if parsed.numbers else (18, 3)
+            return LogicalType(kind, size=digits, scale=scale)
+        case Id.ENUM:
+            return LogicalType(kind, labels=parsed.texts)
+        case Id.GEOMETRY:
+            return LogicalType(kind, crs="".join(parsed.texts))
+        case Id.ARRAY:
+            return LogicalType(kind, parts, size=parsed.numbers[0])
+        case Id.MAP:
+            return LogicalType(kind, (_struct(key=parts[0], value=parts[1]),))
+        case Id.TUPLE:
+            return LogicalType(kind, parts, ("",) * len(parts))
+        case Id.UNION:
+            return LogicalType(kind, (TAG, *parts), ("", *parsed.names))
+        case Id.VARIANT:
+            return VARIANT
+    return LogicalType(kind, parts, parsed.names, collation=collation.lower())
+
+
+def known_to(kind: LogicalType, version: int, *, is_stored: bool = False) -> LogicalType:
+    """The type as clients of a version are told it. Raises NotSupportedError if they have nothing like it.
+
+    DuckDB 1.5 has a TIMESTAMPTZ_NS in microseconds, and a TUPLE as a STRUCT without names. is_stored: whether it is
+    that of a table's column, which must have names there.
+    """
+    if version > 1:
+        return kind
+    if kind.id is Id.TIMESTAMPTZ_NS:
+        return LogicalType(Id.TIMESTAMPTZ)
+    if kind.id in STRUCTS and not kind.children:
+        raise NotSupportedError(
+            f"DuckDB 1.5 has no {kind.id.name} without members",
+            hint="Leave the column out, or use DuckDB 2.0.",
+        )
+    if not kind.children:
+        return kind
+    if kind.id is Id.TUPLE:
+        kind = replace(kind, id=Id.STRUCT, names=element_names(kind) if is_stored else kind.names)
+    return replace(kind, children=tuple(known_to(one, version, is_stored=is_stored) for one in kind.children))
+
+
+def element_names(kind: LogicalType) -> tuple[str, ...]:
+    """What DuckDB calls the members of a TUPLE where they must have names."""
+    return tuple(f"element{number}" for number in range(1, len(kind.children) + 1))

@@ -1,0 +1,91 @@
+"""Python's values, as DuckDB's client and the engine's commands give them, as arrays that can be written.
+
+This is the road of the few rows that are values before anybody asks for Arrow: counts, the answers of admin commands,
+rows that were read for their locks.
+Promises: what cannot be told from such a value is refused, not guessed.
+Leaves to others: the values that the engine makes Arrow of without a loss (`engine/results/arrow.py`).
+"""
+
+from __future__ import annotations
+
+import datetime
+import uuid
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+
+from duckraft.engine.errors import NotSupportedError
+from duckraft.engine.results.arrow import array_of as engine_array
+from duckraft.engine.types import Column
+
+from .arrays import assembled, offsets_of
+from .arriving import arrow_type
+from .types import LISTS, Id, LogicalType
+
+_ZONE_S_MAX = 57_599
+
+
+def _time_with_zone(value: datetime.time) -> bytes:
+    micros = ((value.hour * 60 + value.minute) * 60 + value.second) * 1_000_000 + value.microsecond
+    zone_s = int((value.utcoffset() or datetime.timedelta()).total_seconds())
+    return (micros << 24 | _ZONE_S_MAX - zone_s).to_bytes(8, "little")
+
+
+_AS_BYTES: dict[Id, Callable[[Any], bytes]] = {
+    Id.HUGEINT: lambda value: int(value).to_bytes(16, "little", signed=True),
+    Id.UHUGEINT: lambda value: int(value).to_bytes(16, "little"),
+    Id.UUID: lambda value: uuid.UUID(str(value)).bytes,
+    Id.TIMETZ: _time_with_zone,
+}
+_AS_EXPORTED = {Id.INTERVAL: pa.month_day_nano_interval(), Id.BIT: pa.binary()}
+
+
+def array_of(values: Sequence[Any], kind: LogicalType) -> pa.Array:
+    """The array of some values. Raises NotSupportedError."""
+    if all(value is None for value in values):
+        return pa.nulls(len(values), arrow_type(kind))
+    if kind.id in (Id.UNION, Id.VARIANT):
+        raise NotSupportedError(
+            f"this statement cannot give values of type {kind.id.name} by Quack",
+            hint="Cast them to another type, or read them by a plain SELECT.",
+        )
+    if kind.children or kind.id in (Id.STRUCT, Id.TUPLE):
+        return _nested(values, kind)
+    if (convert := _AS_BYTES.get(kind.id)) is not None:
+        return pa.array(
+            [None if one is None else convert(one) for one in values], arrow_type(kind).storage_type
+        )
+    return engine_array(
+        list(values), _AS_EXPORTED.get(kind.id, arrow_type(kind)), Column("of a result", kind.sql)
+    )
+
+
+def _nested(values: Sequence[Any], kind: LogicalType) -> pa.Array:
+    valid = np.array([value is not None for value in values])
+    if kind.id in LISTS:
+        lists = [() if value is None else _entries(value, kind) for value in values]
+        child = array_of([element for one in lists for element in one], kind.child)
+        offsets = offsets_of(np.array([len(one) for one in lists]))
+        return assembled(pa.large_list(child.type), len(values), valid, [offsets], [child])
+    nulls = (None,) * (kind.size or len(kind.children))
+    rows = [
+        nulls if value is None else tuple(value.values() if isinstance(value, dict) else value)
+        for value in values
+    ]
+    if kind.id is Id.ARRAY:
+        child = array_of([element for row in rows for element in row], kind.child)
+        return assembled(pa.list_(child.type, kind.size), len(values), valid, children=[child])
+    members = [array_of([row[at] for row in rows], part) for at, part in enumerate(kind.children)]
+    told = pa.struct([(str(at), member.type) for at, member in enumerate(members)])
+    return assembled(told, len(values), valid, children=members)
+
+
+def _entries(value: Any, kind: LogicalType) -> Sequence[Any]:
+    """The elements of a list, or the pairs of a map."""
+    if kind.id is Id.LIST:
+        return list(value)
+    if kind.child.child.children:  # Such keys are none of a dict: DuckDB's client gives two lists.
+        return list(zip(value.get("key", ()), value.get("value", ()), strict=True))
+    return list(value.items())
