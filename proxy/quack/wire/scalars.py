@@ -27,6 +27,7 @@ _TOP_BIT = -(2**63)
 _DAY_US = 86_400_000_000
 _ZONE_S_MAX = 57_599
 _INFINITY = 2**63 - 1
+_FIRST_DAY_US, _FIRST_DAY_NS = (-(_INFINITY // day) * day for day in (_DAY_US, _DAY_US * 1000))
 
 _TIMESTAMPS = (
     Id.TIMESTAMP_S,
@@ -57,8 +58,12 @@ _RANGES = {
     Id.TIME: (0, _DAY_US),
     Id.TIME_NS: (0, _DAY_US * 1000),
     Id.TIMETZ: (0, _DAY_US << 24 | 2 * _ZONE_S_MAX),
-    **dict.fromkeys(_TIMESTAMPS, (-_INFINITY, _INFINITY)),
+    Id.TIMESTAMP_S: (_FIRST_DAY_US // 10**6, _INFINITY // 10**6),
+    Id.TIMESTAMP_MS: (_FIRST_DAY_US // 10**3, _INFINITY // 10**3),
+    **dict.fromkeys((Id.TIMESTAMP, Id.TIMESTAMPTZ), (_FIRST_DAY_US, _INFINITY)),
+    **dict.fromkeys((Id.TIMESTAMP_NS, Id.TIMESTAMPTZ_NS), (_FIRST_DAY_NS, _INFINITY)),
 }
+"""DuckDB takes a moment beyond these from Arrow, and the cast that then fails may invalidate its whole instance."""
 _PRINTED_INTERVAL = (
     r"^(?:(?P<years>-?\d+) years? ?)?(?:(?P<months>-?\d+) months? ?)?(?:(?P<days>-?\d+) days? ?)?"
     r"(?:(?P<sign>-?)(?P<hours>\d+):(?P<minutes>\d+):(?P<seconds>\d+)\.?(?P<fraction>\d*))?$"
@@ -186,6 +191,8 @@ def read(values: Numbers, kind: LogicalType, valid: Valid) -> pa.Array:
 
 def _check(values: Numbers, kind: LogicalType) -> None:
     bounds = (0, len(kind.labels) - 1) if kind.id is Id.ENUM else _RANGES.get(kind.id)
+    if kind.id in _TIMESTAMPS:
+        values = values[np.abs(values) != _INFINITY]
     if bounds is None or not len(values):
         return
     is_sound = bounds[0] <= int(values.min()) and int(values.max()) <= bounds[1]

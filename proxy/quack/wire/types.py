@@ -125,7 +125,9 @@ class LogicalType:
                 return f"{self.child.sql}[{self.size or ''}]"
             case Id.MAP:
                 return f"MAP({', '.join(part.sql for part in self.child.children)})"
-            case Id.STRUCT | Id.TUPLE if self.children and self.is_tuple:
+            case Id.TUPLE if not self.children:
+                return '"TUPLE"'
+            case Id.STRUCT | Id.TUPLE if self.is_tuple:
                 return f"TUPLE({', '.join(part.sql for part in self.children)})"
             case Id.STRUCT | Id.UNION if self.children:
                 members = list(self.members)[self.id is Id.UNION :]

@@ -2,9 +2,8 @@
 
 DuckDB keeps for each row a list of nodes, each with its type and the place of its bytes; a list of the children of
 all objects and arrays; and a list of keys. Parquet has one tree of bytes, and the keys beside it.
-Promises: no value changes. But Parquet has fewer types: an unsigned integer becomes a signed one, a moment in seconds
-or milliseconds one in microseconds, and a decimal has just the digits that it needs. Other types are refused, as they
-are by DuckDB's Arrow.
+Promises: no value changes. But Parquet has fewer types: an unsigned integer becomes a BIGINT or less, a decimal may have
+another precision, and the keys of an object may change places. Other types are refused, as by DuckDB's Arrow.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ _NODE_BYTES = 256
 
 # DuckDB's types of nodes, and Parquet's primitive types.
 _DECIMAL, _VARCHAR, _BLOB, _UUID, _OBJECT, _ARRAY = 15, 16, 17, 18, 29, 30
-_P_INT64, _P_DECIMAL16, _P_TIMESTAMP, _P_BINARY, _P_STRING, _P_UUID = 6, 10, 13, 15, 16, 20
+_P_INT64, _P_DECIMAL16, _P_BINARY, _P_STRING, _P_UUID = 6, 10, 15, 16, 20
 _P_DECIMAL_BYTES = {8: 4, 9: 8, _P_DECIMAL16: 16}
 _SAME_BYTES = (
     (0, 0, 0),  # NULL
@@ -42,10 +41,9 @@ _SAME_BYTES = (
     (14, 7, 8),  # DOUBLE
     (19, 11, 4),  # DATE
     (20, 17, 8),  # TIME
-    (24, _P_TIMESTAMP, 8),  # TIMESTAMP
+    (24, 13, 8),  # TIMESTAMP
     (25, 19, 8),  # TIMESTAMP_NS
     (27, 12, 8),  # TIMESTAMPTZ
-    (34, 18, 8),  # TIMESTAMPTZ_NS
 )
 """DuckDB's type, Parquet's, and the size of a value that both write alike."""
 _FROM_PARQUET = {theirs: (ours, size) for ours, theirs, size in _SAME_BYTES}
@@ -59,9 +57,6 @@ _OTHER_INTEGERS = {
     12: (16, False),
 }
 """By DuckDB's type: the size, and whether it has a sign."""
-_MICROS_IN = {22: 1_000_000, 23: 1000}
-"""By DuckDB's type of a coarser moment."""
-_INFINITY = 2**63 - 1
 
 _MEMBERS = pa.struct([(name, arrow_type(part)) for name, part in VARIANT.members])
 
@@ -227,17 +222,11 @@ def _primitive(kind: int, data: Reader) -> bytes:
         return bytes([theirs << 2, scale]) + number.to_bytes(_P_DECIMAL_BYTES[theirs], "little", signed=True)
     if kind in _OTHER_INTEGERS:
         size, is_signed = _OTHER_INTEGERS[kind]
-        return _int64(_P_INT64, _number(data.take(size), signed=is_signed))
-    if kind in _MICROS_IN:
-        number = _number(data.take(8), signed=True)
-        return _int64(_P_TIMESTAMP, number if abs(number) == _INFINITY else number * _MICROS_IN[kind])
+        number = _number(data.take(size), signed=is_signed)
+        if not -(2**63) <= number < 2**63:
+            raise _refused("of more than 64 bits")
+        return bytes([_P_INT64 << 2]) + number.to_bytes(8, "little", signed=True)
     raise _refused(f"of DuckDB's kind {kind}, such as an INTERVAL or a BIT,")
-
-
-def _int64(theirs: int, number: int) -> bytes:
-    if abs(number) > _INFINITY:
-        raise _refused("of more than 64 bits")
-    return bytes([theirs << 2]) + number.to_bytes(8, "little", signed=True)
 
 
 def _refused(what: str) -> NotSupportedError:

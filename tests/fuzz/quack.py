@@ -1,0 +1,124 @@
+"""The fuzzer of Quack's bytes, which needs no server: `python -m tests.fuzz.quack --cases 1000000 --seed 1`.
+
+A case is a real message, spoiled. It must give one of our errors, or rows that are valid Arrow and that DuckDB takes
+or refuses without harm to itself.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+import traceback
+from functools import cache
+from random import Random
+
+import click
+
+from duckraft.engine.errors import Error
+from duckraft.proxy.quack import wire
+from duckraft.proxy.quack.wire.serial import unsigned
+from tests.proxy.quack.wire.captured import COLUMNS, MESSAGES, column_chunk
+from tests.proxy.quack.wire.ways import ODD_VALUES, arrived, forget_instance, sent
+
+_SEED_BYTES_MAX = 2000
+_NUMBERS = (0, 1, 2, 3, 4, 127, 128, 255, 2048, 2049, 100_000, 2**31, 2**32 - 1, 2**63, 2**64 - 1)
+_FORMS = ("5a0002", "5a0003 5b000c 010000000000000002000000 5c0003", "5a0004 5b0001 5c0001 ffff")
+"""How a constant, a dictionary of three rows and a sequence begin."""
+
+
+@cache
+def _seeds() -> list[tuple[bytes, int]]:
+    """Good requests, with their versions."""
+    seeds = [
+        (one.body, one.version)
+        for one in MESSAGES
+        if one.is_request and (b"\x65\0" in one.body or one.version > 1)
+    ]
+    chunks = [(version, column_chunk(item)) for version, item in COLUMNS]
+    chunks += [(3, *sent(f"SELECT {value} FROM range(3)", 3)) for value in ODD_VALUES]
+    for version, data in chunks:
+        chunk = wire.Chunk(3, data)
+        request = (
+            wire.AppendRequest("", "t", chunk) if version == 1 else wire.SendDataRequest("s", [chunk], 1)
+        )
+        seeds.append((wire.encode(request, version), version))
+    return [seed for seed in seeds if len(seed[0]) < _SEED_BYTES_MAX]
+
+
+def spoiled_message(random: Random) -> tuple[bytes, int]:
+    """A request, and the version as which it is to be read."""
+    body, version = random.choice(_seeds())
+    data = bytearray(body)
+    for _ in range(random.choice((1, 1, 1, 2, 4))):
+        at = random.randrange(len(data))
+        match random.randrange(7):
+            case 0 | 1:
+                data[at] ^= 1 << random.randrange(8)
+            case 2:
+                data[at] = random.choice((0, 1, 0x7F, 0x80, 0xFF))
+            case 3:  # Behind a zero stands the value of a field, more often than not.
+                at = data.find(0, at) + 1
+                data[at : at + 1] = unsigned(random.choice(_NUMBERS))
+            case 4:
+                at = max(data.find(b"\x64\0\1", at), 0)
+                data[at:at] = bytes.fromhex(random.choice(_FORMS))
+            case 5:
+                other, _ = random.choice(_seeds())
+                start = random.randrange(len(other))
+                data[at : at + random.randrange(20)] = other[start : start + random.randrange(1, 40)]
+            case _:
+                del data[at + 1 : at + random.choice((2, 3, 9, len(data)))]
+    return bytes(data), version
+
+
+def check_message(body: bytes, version: int) -> list[wire.ReadChunk] | None:
+    """The chunks of a request; None if it is refused as it should be. Whatever is raised is a finding."""
+    try:
+        request = wire.decode_request(body, version)
+    except Error as error:
+        if error.sqlstate not in ("08P01", "54000", "0A000"):
+            raise
+        return None
+    chunks = (
+        [request.chunk] if isinstance(request, wire.AppendRequest) else list(getattr(request, "chunks", ()))
+    )
+    for chunk in chunks:
+        # Arrow's days end before 24:00:00, DuckDB's do not.
+        chunk.batch.validate(full="time64" not in str(chunk.batch.schema))
+    return chunks
+
+
+def _check_in_duckdb(chunk: wire.ReadChunk) -> None:
+    try:
+        arrived([chunk.data], "COLUMNS(*)::VARCHAR")
+    except Error as error:
+        if error.sqlstate.startswith("XX"):
+            raise
+
+
+@click.command()
+@click.option("--cases", default=100_000, show_default=True, type=click.IntRange(min=1))
+@click.option("--seed", default=1, show_default=True)
+def main(cases: int, seed: int) -> None:
+    """Decode spoiled messages, and tell each that is not handled rightly. Ends with 1 if there is one."""
+    taken = findings = 0
+    slowest_s = 0.0
+    for number in range(cases):
+        body, version = spoiled_message(Random(f"{seed} {number}"))
+        begin = time.perf_counter()
+        try:
+            chunks = check_message(body, version)
+            taken += chunks is not None
+            for chunk in chunks or ():
+                _check_in_duckdb(chunk)
+        except Exception:
+            forget_instance()
+            findings += 1
+            click.echo(f"case {number}, version {version}: {body.hex()}\n{traceback.format_exc(-3)}")
+        slowest_s = max(slowest_s, time.perf_counter() - begin)
+    click.echo(f"{cases} cases, {taken} taken, the slowest in {slowest_s * 1000:.0f} ms, {findings} findings")
+    sys.exit(1 if findings else 0)
+
+
+if __name__ == "__main__":
+    main()

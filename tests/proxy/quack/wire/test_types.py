@@ -1,0 +1,44 @@
+"""Types from their names and back, and what a client of DuckDB 1.5 is told."""
+
+from __future__ import annotations
+
+import duckdb
+import pytest
+
+from duckraft.engine.errors import NotSupportedError
+from duckraft.proxy.quack.wire import known_to, logical_type
+from tests.proxy.quack.wire.ways import ODD_VALUES
+
+
+def test_the_sql_of_every_type_means_that_type() -> None:
+    with duckdb.connect() as connection:
+        query = f"SELECT *, {', '.join(ODD_VALUES)}, NULL, [], row() FROM test_all_types()"
+        names = [str(kind) for kind in connection.sql(query).types]
+        nulls = ", ".join(f"NULL::{logical_type(name).sql}" for name in names)
+        assert [str(kind) for kind in connection.sql(f"SELECT {nulls}").types] == names
+
+
+def test_a_collation_makes_no_other_type() -> None:
+    kind = logical_type("VARCHAR COLLATE NOCASE")
+    assert (kind, kind.collation) == (logical_type("VARCHAR"), "nocase")
+    assert kind != logical_type("JSON")
+
+
+@pytest.mark.parametrize("name", ["AGGREGATE_STATE", "TYPE", "STRUCT(a INET)[]"])
+def test_a_type_that_is_not_known_is_refused(name: str) -> None:
+    with pytest.raises(NotSupportedError, match="cannot be sent by Quack"):
+        logical_type(name)
+
+
+def test_version_1_has_no_tuples_and_no_nanoseconds_with_a_zone() -> None:
+    kind = logical_type("TUPLE(TIMESTAMPTZ_NS, INTEGER)[]")
+    assert known_to(kind, 3) == known_to(kind, 3, is_stored=True) == kind
+    stored = logical_type("STRUCT(element1 TIMESTAMPTZ, element2 INTEGER)[]")
+    assert known_to(kind, 1, is_stored=True) == stored
+    told = known_to(kind, 1).child
+    assert (told.id, told.children, told.names) == (stored.child.id, stored.child.children, ("", ""))
+
+
+def test_version_1_has_no_struct_without_members() -> None:
+    with pytest.raises(NotSupportedError, match="no STRUCT without members"):
+        known_to(logical_type("STRUCT[]"), 1)

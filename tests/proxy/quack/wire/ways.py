@@ -1,0 +1,107 @@
+"""The ways of rows in these tests: out of a DuckDB that is set up like the engine's, as chunks, and back in."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+from functools import cache
+
+import pyarrow as pa
+
+from duckraft.engine.results.opening import Opening
+from duckraft.engine.results.result import Result
+from duckraft.engine.storage import duck
+from duckraft.proxy.quack import wire
+from duckraft.proxy.quack.wire.chunks import ChunkReader
+from duckraft.proxy.quack.wire.serial import Reader
+
+ODD_VALUES = (
+    "'{\"a\": [1, null]}'::JSON",
+    "['[]'::JSON, NULL]",
+    "repeat('é', 10000)",
+    "[repeat('x', 127), repeat('y', 128), '', NULL, repeat('z', 16384)]",
+    "1::DECIMAL(4, 0)",
+    "[]::ENUM('it''s', 'a, (b)')[]",
+    "{'select': 'it''s'::ENUM('it''s', 'UNION('), 'a \"b\"': 1, 'INTERVAL': 2}",
+    "MAP {[1, 2]: '0101'::BIT, []: NULL}",
+    "MAP {'a': MAP {1::HUGEINT: uuid '00000000-0000-0000-0000-000000000001'}}",
+    "'POINT(1 2)'::GEOMETRY('OGC:CRS84')",
+    "['POINT(1 2)'::GEOMETRY, NULL]",
+    "union_value(a := NULL::INTEGER)::UNION(a INTEGER, b VARCHAR)",
+    "union_value(b := NULL::VARCHAR)::UNION(a INTEGER, b VARCHAR)",
+    "[union_value(b := union_value(x := NULL::INT)::UNION(x INT, y INTERVAL))"
+    "::UNION(a ENUM('e')[], b UNION(x INT, y INTERVAL)), NULL]",
+    "(union_value(a := 1), [2])",
+    "to_microseconds(9223372036854775807)",
+    "to_microseconds(-9223372036854775808)",
+    "[INTERVAL '-13 months 1 day -0.5 seconds', INTERVAL 0 DAY, to_months(-2147483648), INTERVAL '1 day']",
+    "['infinity'::TIMESTAMPTZ_NS, '-infinity']",
+    "'24:00:00-15:59:59'::TIMETZ",
+    "{'a': [1.5, NULL], 'b': {'c': 'd'}, 'e': []::INTEGER[]}::VARIANT",
+    "[1::VARIANT, NULL, 'x'::VARIANT]",
+)
+"""What `test_all_types()` does not have."""
+
+MANY_ROWS = """
+    SELECT i, CASE WHEN i % 3 > 0 THEN repeat('x', i % 300) END AS s,
+        CASE WHEN i % 5 > 0 THEN range(i % 9) END AS l,
+        CASE WHEN i % 7 > 0 THEN {'a': [i::VARCHAR, NULL], 'b': nullif(i % 2, 0) = 1} END AS st,
+        CASE WHEN i % 11 > 0 THEN array_value(i, nullif(i % 4, 0)) END AS a,
+        MAP {i: [[i::DECIMAL(4, 0)]]} AS m,
+        CASE i % 3 WHEN 0 THEN i::UNION(n BIGINT, t VARCHAR) WHEN 1 THEN 'x'::UNION(n BIGINT, t VARCHAR) END AS u,
+        (['a', 'b', NULL])[i % 3 + 1]::ENUM('b', 'a') AS e, to_seconds(i) AS span
+    FROM range(5000) AS r(i)
+"""
+
+
+@cache
+def _instance() -> duck.Connection:
+    return duck.open_instance(threads=1)
+
+
+forget_instance = _instance.cache_clear
+"""After an error that may have invalidated it."""
+
+
+def all_chunks(result: Result, version: int, batch_rows: int = 10_000) -> list[wire.Chunk]:
+    """The rows of a result, which is closed then."""
+    with closing(result):
+        rows = wire.ResultChunks(result, version)
+        return [chunk for chunks in iter(lambda: rows.read(batch_rows), []) for chunk in chunks]
+
+
+def sent(query: str, version: int, batch_rows: int = 10_000) -> list[bytes]:
+    """The chunks of a query."""
+    with _instance().cursor() as connection:
+        opening = Opening(connection, query, wants_arrow=wire.wants_arrow)
+        opening.run()
+        return [bytes(chunk.data) for chunk in all_chunks(opening.result(), version, batch_rows)]
+
+
+def read(data: bytes) -> wire.ReadChunk:
+    """A chunk that is all of some bytes."""
+    reader = Reader(bytes(data))
+    chunk = ChunkReader(reader).read()
+    assert not reader.left
+    return chunk
+
+
+def printed(query: str) -> str:
+    """A query that tells each value by its type and text, and as JSON, which has the tags of unions."""
+    return f"SELECT typeof(COLUMNS(*)), COLUMNS(*)::VARCHAR, TRY(to_json(COLUMNS(*))) FROM ({query})"
+
+
+def expected(query: str) -> list[tuple]:
+    """What is `printed` of the rows of a query."""
+    with _instance().cursor() as connection:
+        return duck.rows(connection, printed(query))
+
+
+def arrived(chunks: Sequence[bytes], then: str = "") -> list[tuple]:
+    """What is `printed` of the rows of chunks. then: a select list over their first column, `v0`, in its place."""
+    found = [read(chunk) for chunk in chunks]
+    types = found[0].types
+    query = f"SELECT {wire.select_list(types, [f'v{at}' for at in range(len(types))])} FROM arrived"
+    with _instance().cursor() as connection:
+        connection.register("arrived", pa.Table.from_batches([chunk.batch for chunk in found]))
+        return duck.rows(connection, f"SELECT {then} FROM ({query})" if then else printed(query))
