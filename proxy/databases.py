@@ -249,7 +249,8 @@ def _close(served: Served) -> None:
 
 def _sessions_of_clients(database: Database) -> int:
     """How many are open; one outlasts its connection for as long as its statement takes to stop."""
-    return sum(one.client.protocol in ("postgres", "lines") for one in database.gateway.sessions.members())
+    members = database.gateway.sessions.members()
+    return sum(one.client.protocol in ("postgres", "lines", "quack") for one in members)
 
 
 def _directory(parent: Path, name: str) -> Path:

@@ -24,3 +24,8 @@ class Limits:
     inbox: int = 1000
     inbox_bytes: int = 4 << 20
     unsent_bytes: int = 1 << 20
+
+    @property
+    def quack_sockets(self) -> int:
+        """How many all clients of Quack may have, whose requests come over many at once."""
+        return max(self.connections, 1024)

@@ -3,7 +3,7 @@
 Promises: a client beyond the limit is told so; who has not logged in yet takes no place. Stopping takes no new clients,
 lets what runs come to its end, ends the connections that are idle at once, and after `drain_timeout_s` cancels what is
 left. A stop that is asked for twice does not wait.
-Leaves to others: what clients say (`postgres`, `lines`), signals (`serving.py`).
+Leaves to others: what clients say (`postgres`, `lines`, `quack`), signals (`serving.py`).
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.running.reading.lookups import Answered, Lookups
@@ -37,12 +37,13 @@ if TYPE_CHECKING:
 
     from .connection import Connection
 
-__all__ = ["RUN_WHILE_PAUSED", "Address", "Listening", "Server"]
+__all__ = ["RUN_WHILE_PAUSED", "SWEEP_S", "Accepted", "Address", "Listening", "Server"]
 
 RUN_WHILE_PAUSED = frozenset({StatementKind.ADMIN, StatementKind.SHOW_CATALOG})
 """Statements that do not wait for RESUME, which is one of them."""
 _BACKLOG = 1024
-_SWEEP_S = 1.0
+SWEEP_S = 1.0
+"""How often each connection is asked to `watch`."""
 SUPERUSER_PLACES = 3
 """For superusers, beside those for everybody."""
 _STRANGERS = 100
@@ -68,6 +69,20 @@ class Listening:
     errors: int = 0
     received_bytes: int = 0
     sent_bytes: int = 0
+
+
+class Accepted(Protocol):
+    """What a listener makes of each socket: an `asyncio.Protocol`.
+
+    is_whole_session: whether a client has one socket for its session. If not, it needs more of them to bring that to
+    an end, and is listened for until the server has stopped.
+    """
+
+    protocol: ClassVar[str]
+    is_whole_session: ClassVar[bool]
+    listening: Listening
+
+    def __init__(self, server: Server) -> None: ...
 
 
 class Server:
@@ -118,23 +133,23 @@ class Server:
         self.may_run.set()
         self.stop_asked: asyncio.Future[bool] = self.loop.create_future()
         """Done when the server is to stop: whether it shall wait for its clients to leave by themselves."""
-        self._listeners: list[asyncio.Server] = []
-        self._paths: list[str] = []
+        self.at_end: list[Callable[[], Awaitable[None]]] = []
+        """What protocols have to do when all connections have ended."""
+        self._listeners: list[tuple[asyncio.Server, str, bool]] = []
+        """Each with its path, if it has one, and with its `is_whole_session`."""
         self._stopping = False
         database.gateway.access.on_lost = self._on_lost
         self._empty = asyncio.Event()
-        self._sweeper = self.loop.call_later(_SWEEP_S, self._sweep)
+        self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
 
-    async def listen(
-        self, kind: type[Connection[Any]], address: Address, at_first: Work | None = None
-    ) -> Address:
+    async def listen(self, kind: type[Accepted], address: Address, at_first: Work | None = None) -> Address:
         """Take clients at an address. kind: their connections. Returns the address with its real port.
 
         at_first: run in a worker once the first client has come. Raises OperationalError if it is taken, or may not be.
         """
         listening = Listening(kind.protocol, address, at_first)
 
-        def make() -> Connection[Any]:
+        def make() -> Any:
             connection = kind(self)
             connection.listening = listening
             return connection
@@ -153,18 +168,16 @@ class Server:
                 hint="Is another server running there? Say where clients connect, such as"
                 " --postgres 127.0.0.1:5442 --lines 127.0.0.1:5443.",
             ) from None
-        self._listeners.append(listener)
+        self._listeners.append((listener, address.path, kind.is_whole_session))
         self.listenings.append(listening)
         if not address.path:
             listening.address = Address(address.host, listener.sockets[0].getsockname()[1])
         return listening.address
 
-    async def _listen_on_path(self, make: Callable[[], Connection[Any]], path: str) -> asyncio.Server:
+    async def _listen_on_path(self, make: Callable[[], asyncio.Protocol], path: str) -> asyncio.Server:
         if Path(path).is_socket():
             _remove_stale(path)
-        listener = await self.loop.create_unix_server(make, path, backlog=_BACKLOG)
-        self._paths.append(path)
-        return listener
+        return await self.loop.create_unix_server(make, path, backlog=_BACKLOG)
 
     def settings_of(self, user: str) -> dict[str, str]:
         """What the sessions of a user begin with."""
@@ -275,22 +288,29 @@ class Server:
         if self._stopping:
             return
         self._stopping = True
-        self._sweeper.cancel()
-        for listener in self._listeners:
-            listener.close()
-        for path in self._paths:
-            Path(path).unlink(missing_ok=True)
+        self._stop_listening(of_whole_sessions=True)
         self.may_run.set()
         if wait_for_clients:
             await self._await_clients(None)
         for connection in list(self.connections):
             connection.retire()
         await self._await_clients(self.limits.drain_timeout_s)
+        self._sweeper.cancel()
         self.hurry()
-        await self._await_clients(2 * _SWEEP_S)
+        await self._await_clients(2 * SWEEP_S)
+        self._stop_listening(of_whole_sessions=False)
+        for end in self.at_end:
+            await end()
         await self.beside(self.workers.close)
         await self.beside(self.databases.close)
         self.database.gateway.databases = None
+
+    def _stop_listening(self, *, of_whole_sessions: bool) -> None:
+        for listener, path, is_whole_session in self._listeners:
+            if is_whole_session is of_whole_sessions:
+                listener.close()
+                if path:
+                    Path(path).unlink(missing_ok=True)
 
     async def beside(self, work: Work) -> None:
         """Do something that takes its time, of what is to be done when the server stops."""
@@ -313,7 +333,7 @@ class Server:
         for connection in list(self.connections):
             connection.cancel()
             connection.close()
-            self.loop.call_later(_SWEEP_S, connection.abort)
+            self.loop.call_later(SWEEP_S, connection.abort)
 
     async def _await_clients(self, timeout_s: float | None) -> None:
         if self.connections:
@@ -325,9 +345,9 @@ class Server:
 
     def _sweep(self) -> None:
         """End the connections that have been idle for too long, and start work that has no thread."""
-        self._sweeper = self.loop.call_later(_SWEEP_S, self._sweep)
+        self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
         self.workers.try_again()
-        for connection in self.connections:
+        for connection in list(self.connections):
             connection.watch()
         idle_s = self.limits.idle_timeout_s
         if idle_s is not None:

@@ -1,4 +1,4 @@
-"""A database for the clients of the two wire protocols: from listening to an orderly end.
+"""A database for the clients of the wire protocols: from listening to an orderly end.
 
 Promises: it is told where the server listens once it does; SIGTERM and Ctrl-C stop it in order, a second one at once.
 Leaves to others: the server itself (`server.py`), options and what a terminal shows (`shell`), the database.
@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.sql.dialect import Dialect
@@ -28,8 +28,7 @@ from .tracing import tracing
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
 
-    from .connection import Connection
-    from .server import Address, Server
+    from .server import Accepted, Address, Server
 
 log = logging.getLogger("duckraft.serve")
 
@@ -45,7 +44,7 @@ _FILES_BESIDE_CLIENTS = 512
 class ClientOptions:
     """How clients are served.
 
-    postgres, lines: addresses (`HOST:PORT` or `unix:PATH`). certificate, key: PEM files; None for no encryption.
+    postgres, lines, quack: addresses (`HOST:PORT` or `unix:PATH`). certificate, key: PEM files; None for no encryption.
     client_authority: clients must have a certificate of one of these. requires_tls: over TCP. allow_anyone: listen
     beyond the loopback although there are no users. allow_files: clients may use files of this machine. http: where
     browsers come (`HOST:PORT`); None for nowhere. dialect: whose SQL clients speak that say nothing else.
@@ -62,6 +61,7 @@ class ClientOptions:
     allow_files: bool = False
     http: str | None = None
     dialect: str = Dialect.DUCKDB.value
+    quack: tuple[str, ...] = ()
 
 
 def prepare_process(options: ClientOptions) -> None:
@@ -73,7 +73,8 @@ def prepare_process(options: ClientOptions) -> None:
     # Arrow's own allocator keeps some 5 MB for each thread that ever made rows of a batch; that of the system does not.
     os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")
     # As many as have a session may be there beside them, and log in or want to cancel.
-    _raise_file_limit(2 * options.limits.connections + _FILES_BESIDE_CLIENTS)
+    sockets = 2 * options.limits.connections + (options.limits.quack_sockets if options.quack else 0)
+    _raise_file_limit(sockets + _FILES_BESIDE_CLIENTS)
 
 
 def serve_clients(
@@ -114,10 +115,14 @@ async def _serve(
     from .postgres.connection import PostgresConnection
     from .server import Address, Server
 
-    listeners: list[tuple[type[Connection[Any]], Address]] = [
+    listeners: list[tuple[type[Accepted], Address]] = [
         *((PostgresConnection, Address.parse(text)) for text in options.postgres),
         *((LinesConnection, Address.parse(text)) for text in options.lines),
     ]
+    if options.quack:
+        from .quack.connection import QuackConnection  # Late: it loads Arrow.
+
+        listeners += [(QuackConnection, Address.parse(text)) for text in options.quack]
     access = database.gateway.access
     access.allow_files = options.allow_files
     http = None if options.http is None else Address.parse(options.http)

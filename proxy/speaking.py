@@ -6,7 +6,7 @@ Leaves to others: the socket, the threads, the order of messages (`connection.py
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any, ClassVar, Generic, TypeVar
 
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.sessions import Client
@@ -27,8 +27,10 @@ class Fatal:
 class Speaking(Generic[M]):
     """One client that speaks a protocol. address: such as `127.0.0.1:50412`; empty for a unix socket."""
 
-    protocol = ""
+    protocol: ClassVar[str] = ""
     """The name of what it speaks."""
+    is_whole_session: ClassVar[bool] = True
+    """As in `server.Accepted`."""
     reads_directly = False
     """Whether its workers may read the socket: not where messages must be seen while a statement runs."""
     answers_after_eof = False

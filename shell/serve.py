@@ -85,6 +85,14 @@ def _fail(error: Error, code: int) -> int:
     help="Listen for the line protocol at HOST:PORT or unix:PATH.  [default: 127.0.0.1:5433]",
 )
 @click.option(
+    "--quack",
+    multiple=True,
+    is_flag=False,
+    flag_value="127.0.0.1:9494",
+    metavar="[ADDRESS]",
+    help="Listen for DuckDBs that attach by Quack, at HOST:PORT or at 127.0.0.1:9494.  [default: nowhere]",
+)
+@click.option(
     "--http",
     type=ADDRESS.converter,
     metavar="HOST:PORT",
@@ -134,6 +142,7 @@ def serve_command(
     path: Path | None,
     postgres: tuple[str, ...],
     lines: tuple[str, ...],
+    quack: tuple[str, ...],
     http: str | None,
     shards: int | None,
     threads: int | None,
@@ -173,5 +182,6 @@ def serve_command(
         allow_files,
         http,
         dialect,
+        quack,
     )
     return run_server(ServeOptions(path, clients, shards, threads, memory_limit))

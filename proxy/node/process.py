@@ -60,7 +60,7 @@ def run_node(options: NodeOptions, announce: Announce) -> None:
     sys.setswitchinterval(SWITCH_S)
     has_served = False
     while True:
-        addresses: dict[str, list[str]] = {"postgres": [], "lines": [], "http": []}
+        addresses: dict[str, list[str]] = {"postgres": [], "lines": [], "quack": [], "http": []}
 
         def note(protocol: str, address: Address, found: dict[str, list[str]] = addresses) -> None:
             found[protocol].append(str(address))
@@ -80,9 +80,9 @@ def run_node(options: NodeOptions, announce: Announce) -> None:
             log.warning("starts again after %g s: %s", _ROOM_S, error.message)
             time.sleep(_ROOM_S)
         if any(addresses.values()):
-            postgres, lines = tuple(addresses["postgres"]), tuple(addresses["lines"])
+            postgres, lines, quack = (tuple(addresses[name]) for name in ("postgres", "lines", "quack"))
             http = next(iter(addresses["http"]), None)
-            clients = replace(options.clients, postgres=postgres, lines=lines, http=http)
+            clients = replace(options.clients, postgres=postgres, lines=lines, quack=quack, http=http)
             options = replace(options, clients=clients)
 
 

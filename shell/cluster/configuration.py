@@ -99,6 +99,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
     clients = ClientOptions(
         postgres=values["postgres"],
         lines=values["lines"],
+        quack=values["quack"],
         limits=limits,
         certificate=values["tls_certificate"],
         key=values["tls_key"],

@@ -91,7 +91,8 @@ class LocalNode:
         """Those on which it listens when it runs."""
         settings = self.settings
         places = [settings.get("listen"), settings.get("http"), *settings.get("postgres", ())]
-        return {Address.parse(place).port for place in (*places, *settings.get("lines", ())) if place}
+        places += [*settings.get("lines", ()), *settings.get("quack", ())]
+        return {Address.parse(place).port for place in places if place}
 
     @property
     def process(self) -> Process | None:

@@ -236,6 +236,7 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
             (),
             "127.0.0.1:5433, if no `postgres`",
         ),
+        Setting("quack", LISTENERS, "Where DuckDBs attach, by Quack.", (), "nowhere"),
         Setting(
             "http",
             ADDRESS,

@@ -194,7 +194,7 @@ def test_a_unix_socket_works_and_is_gone_afterwards(database: Database, tmp_path
 def test_a_client_that_does_not_read_its_answers_holds_no_stop_up(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("duckraft.proxy.server._SWEEP_S", 0.05)
+    monkeypatch.setattr("duckraft.proxy.server.SWEEP_S", 0.05)
     with (
         serving(database, Shouting, limits=Limits(drain_timeout_s=0)) as running,
         connect(running.port) as client,

@@ -1,0 +1,308 @@
+"""One socket of a Quack client: HTTP requests, one after the other, each of which is a message of some session.
+
+Promises: a request that was read is answered, and as Quack does it: errors too have the status 200. Only who names a
+session may send much. Passwords and ids of sessions are taken only where nobody can read along. Where there are no
+users, no page in a browser gets in. Sockets are bounded in number, and take none of the places for sessions.
+Leaves to others: sessions (`sessions.py`), what they are asked (`conversation.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from http import HTTPStatus
+from typing import TYPE_CHECKING, ClassVar, cast
+
+import h11
+
+from duckraft.engine.access.login import is_loopback
+from duckraft.engine.errors import OperationalError
+
+from ..crowd import Crowd
+from ..server import Address, Listening
+from ..sockets import encrypted, keep_alive
+from . import wire
+from .attachment import PROTOCOL
+from .failures import error_response
+from .sessions import Sessions, common_version
+
+if TYPE_CHECKING:
+    from ..server import Server
+
+_KEEP_ALIVE_S = 300.0
+"""A client that uses a socket again in the moment in which it is closed loses its request."""
+_SMALL_BYTES = 64 << 10
+"""Of a request of nobody's session; and what is read ahead."""
+_HANDSHAKE = 0x16
+"""The first byte of TLS."""
+
+_MESSAGE = ("Content-Type", "application/vnd.duckdb")
+_TEXT = ("Content-Type", "text/plain")
+_FOR_BROWSERS = [
+    ("Access-Control-Allow-Origin", "*"),
+    ("Access-Control-Allow-Methods", "GET, POST, OPTIONS"),
+    ("Access-Control-Allow-Headers", "*"),
+]
+_GREETING = (
+    b"This is duckraft, speaking Quack. In a DuckDB: ATTACH 'quack:HOST:PORT' AS x (TOKEN 'USER:PASSWORD')\n"
+)
+
+
+class _Shared:
+    """What the sockets of a server share."""
+
+    def __init__(self, server: Server) -> None:
+        self.sessions = Sessions(server)
+        self.sockets: set[QuackConnection] = set()
+        self.crowd: Crowd[QuackConnection] = Crowd()
+        server.at_end.append(self._close)
+
+    async def _close(self) -> None:
+        """The sessions have ended: let the last answers out, and hang up."""
+        tasks = [one.leave() for one in list(self.sockets)]
+        if tasks:
+            await asyncio.wait(tasks, timeout=1.0)
+        for one in list(self.sockets):
+            one.abort()
+
+
+class QuackConnection(asyncio.Protocol):
+    """`server` makes them, and the event loop calls them."""
+
+    protocol: ClassVar[str] = PROTOCOL
+    is_whole_session: ClassVar[bool] = False
+
+    def __init__(self, server: Server) -> None:
+        self.listening = Listening(self.protocol, Address())
+        self._server = server
+        if PROTOCOL not in server.shared:
+            server.shared[PROTOCOL] = _Shared(server)
+        self._shared: _Shared = server.shared[PROTOCOL]
+        self._http = h11.Connection(h11.SERVER)
+        self._address = ""
+        self._is_encrypted = False
+        self._is_answering = False
+        self._is_leaving = False
+        self._patience_s = server.limits.login_timeout_s
+        self._unread: list[bytes] = []
+        self._unread_bytes = 0
+        self._has_come = asyncio.Event()
+        self._writable = asyncio.Event()
+        self._writable.set()
+        self._gone: asyncio.Future[None] = server.loop.create_future()
+        self._transport: asyncio.Transport
+        self._task: asyncio.Task[None] | None = None
+
+    # What the event loop calls.
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """asyncio: the client is there."""
+        self._transport = cast("asyncio.Transport", transport)
+        peer = transport.get_extra_info("peername")
+        if isinstance(peer, tuple):
+            self._address = str(Address(peer[0], peer[1]))
+            keep_alive(transport.get_extra_info("socket"))
+        crowd = self._shared.crowd
+        if len(crowd) >= self._server.limits.quack_sockets:
+            self.listening.refused += 1
+            (crowd.next_to_go(lambda one: one._may_go) or self).abort()
+        if not transport.is_closing():
+            crowd.join(self, self._address)
+            self._shared.sockets.add(self)
+            self._task = asyncio.create_task(self._serve())
+
+    def data_received(self, data: bytes) -> None:
+        """asyncio: bytes have come."""
+        self.listening.received_bytes += len(data)
+        self._unread.append(data)
+        self._unread_bytes += len(data)
+        self._has_come.set()
+        if self._unread_bytes > _SMALL_BYTES or self._may_be_handshake:
+            self._transport.pause_reading()
+
+    def pause_writing(self) -> None:
+        """asyncio: the client reads slowly."""
+        self._writable.clear()
+
+    def resume_writing(self) -> None:
+        """asyncio: it has read again."""
+        self._writable.set()
+
+    def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
+        """asyncio: the client is gone."""
+        self._shared.crowd.leave(self)
+        self._shared.sockets.discard(self)
+        if self._task is not None:
+            self._task.cancel()
+        if not self._gone.done():
+            self._gone.set_result(None)
+
+    def leave(self) -> asyncio.Future[None]:
+        """Hang up behind the answer that is under way, if one is. Done when the socket is closed."""
+        self._is_leaving = True
+        if not self._is_answering:
+            self._transport.close()
+        return self._gone
+
+    def abort(self) -> None:
+        """Hang up now."""
+        self._transport.abort()
+        self.connection_lost(None)
+
+    @property
+    def _may_go(self) -> bool:
+        return not self._is_answering and not self._transport.get_write_buffer_size()
+
+    @property
+    def _may_be_handshake(self) -> bool:
+        is_first = self._http.their_state is h11.IDLE and not self._is_encrypted and bool(self._address)
+        return is_first and self._unread[0][0] == _HANDSHAKE
+
+    # HTTP.
+
+    async def _serve(self) -> None:
+        try:
+            await self._await_bytes()
+            if self._may_be_handshake and not await self._encrypt():
+                self.abort()
+                return
+            while await self._serve_one() and not self._is_leaving:
+                self._patience_s = _KEEP_ALIVE_S
+                self._http.start_next_cycle()
+        except h11.RemoteProtocolError as error:
+            with suppress(h11.LocalProtocolError):
+                self._respond(HTTPStatus(error.error_status_hint), [_TEXT], _GREETING)
+        except TimeoutError:
+            self.abort()
+        finally:
+            self._is_answering = False
+            self._transport.close()
+
+    async def _encrypt(self) -> bool:
+        context = self._server.tls
+        begun, self._unread, self._unread_bytes = b"".join(self._unread), [], 0
+        self._is_encrypted = True
+        found = None if context is None else await encrypted(self._transport, self, context, begun)
+        self._transport = found or self._transport
+        return found is not None
+
+    async def _await_bytes(self) -> None:
+        """Raises TimeoutError."""
+        if not self._unread:
+            self._has_come.clear()
+            if not self._transport.is_closing():
+                self._transport.resume_reading()
+            async with asyncio.timeout(self._patience_s):
+                await self._has_come.wait()
+
+    async def _next_event(self) -> h11.Event:
+        while (event := self._http.next_event()) is h11.NEED_DATA:
+            await self._await_bytes()
+            for data in self._unread:
+                self._http.receive_data(data)
+            self._unread, self._unread_bytes = [], 0
+            if not self._transport.is_closing():
+                self._transport.resume_reading()  # Also while it is answered: a client that leaves must be seen.
+        return cast("h11.Event", event)
+
+    async def _read(self, body: bytearray, most: int) -> bool:
+        """Read on in a request until it has more than so many bytes; whether it has ended before."""
+        while len(body) <= most and self._http.their_state is h11.SEND_BODY:
+            event = await self._next_event()
+            if isinstance(event, h11.Data):
+                body += event.data
+        return len(body) <= most
+
+    async def _serve_one(self) -> bool:
+        """Answer a request; whether another may follow."""
+        request = await self._next_event()
+        if not isinstance(request, h11.Request):
+            return False
+        if self._http.they_are_waiting_for_100_continue:
+            self._write([self._http.send(h11.InformationalResponse(status_code=100, headers=[]))])
+        body = bytearray()
+        await self._read(body, _SMALL_BYTES)
+        self._is_answering = True
+        has_users = self._server.database.gateway.access.has_users
+        more = _FOR_BROWSERS if has_users else []
+        match request.method, request.target.partition(b"?")[0]:
+            case _ if not has_users and any(name == b"origin" for name, _ in request.headers):
+                self._respond(HTTPStatus.FORBIDDEN, [_TEXT], b"Browsers come in once there are users.\n")
+            case b"POST", b"/quack":
+                self._respond(HTTPStatus.OK, [_MESSAGE, *more[:1]], await self._answer(body))
+            case b"OPTIONS", b"/quack":
+                self._respond(HTTPStatus.NO_CONTENT, more, b"")
+            case b"GET", b"/":
+                self._respond(HTTPStatus.OK, [_TEXT], _GREETING)
+            case _:
+                self._respond(HTTPStatus.NOT_FOUND, [_TEXT], b"")
+        self._is_answering = False
+        # A client that is cut off while it sends never reads why.
+        while not await self._read(bytearray(), _SMALL_BYTES):
+            pass
+        async with asyncio.timeout(_KEEP_ALIVE_S):
+            await self._writable.wait()
+        return self._http.our_state is h11.DONE and self._http.their_state is h11.DONE
+
+    def _respond(self, status: HTTPStatus, headers: list[tuple[str, str]], body: bytes) -> None:
+        sized = [*headers, ("Content-Length", str(len(body)))]
+        head = self._http.send(h11.Response(status_code=status.value, reason=status.phrase, headers=sized))
+        pieces = self._http.send_with_data_passthrough(h11.Data(body)) if body else None
+        self._http.send(h11.EndOfMessage())
+        self._write([head, *(pieces or ())])
+
+    def _write(self, pieces: list[bytes]) -> None:
+        if not self._transport.is_closing():
+            self._transport.writelines(pieces)
+            self.listening.sent_bytes += sum(map(len, pieces))
+
+    # Quack.
+
+    async def _answer(self, body: bytearray) -> bytes:
+        """The answer to the message that begins so."""
+        sessions, version = self._shared.sessions, 1
+        try:
+            self._check_private()
+            begun = bytes(body)
+            header = wire.read_header(begun)
+            if header.kind is wire.Kind.CONNECTION_REQUEST:
+                await self._read_whole(body, _SMALL_BYTES)
+                request = cast("wire.ConnectionRequest", wire.decode_request(begun, version))
+                version = common_version(request)
+                return await sessions.open(request, self.listening, self._address)
+            conversation = sessions.find(header.connection_id)
+            if conversation is None:
+                version, error = sessions.why_missing(header.connection_id)
+                raise error
+            version = conversation.version
+            turn: AbstractAsyncContextManager[object] = nullcontext()
+            async with conversation.uploads if len(body) > _SMALL_BYTES else turn:
+                await self._read_whole(body, self._server.limits.message_bytes)
+                whole = bytes(body)
+                body.clear()
+                return wire.encode(await conversation.answer(header.kind, whole), version)
+        except (h11.RemoteProtocolError, TimeoutError):
+            raise
+        except Exception as error:
+            self.listening.errors += 1
+            return wire.encode(error_response(error), version)
+
+    async def _read_whole(self, body: bytearray, most: int) -> None:
+        if not await self._read(body, most):
+            raise OperationalError(f"the message is longer than {most} bytes", sqlstate="54000")
+
+    def _check_private(self) -> None:
+        """Raise OperationalError if this socket must not carry a token, or the id of a session."""
+        if self._is_encrypted or not self._address:
+            return
+        hint = "ATTACH with DISABLE_SSL false, to a server that has --tls-certificate."
+        if self._server.requires_tls:
+            raise OperationalError(
+                "this server takes encrypted connections only", sqlstate="28000", hint=hint
+            )
+        if self._server.database.gateway.access.has_users and not is_loopback(
+            self._address.rpartition(":")[0]
+        ):
+            raise OperationalError(
+                "a password is not taken over a connection that is not encrypted", sqlstate="28000", hint=hint
+            )

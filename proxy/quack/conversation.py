@@ -1,0 +1,332 @@
+"""What the requests of one session ask for. In the event loop, where many of them wait at the same time.
+
+Promises: a statement's rows stay until they are fetched or cancelled, whatever runs behind it in version 3; so many
+statements stay open at most. A client that stops reading rows keeps its transaction.
+Leaves to others: the session and its worker (`attachment.py`), what statements do (`running.py`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import secrets
+from collections.abc import Callable, Coroutine, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, TypeVar
+
+from duckraft.engine.errors import Error, InternalError, OperationalError
+
+from . import wire
+from .attachment import Attachment, Purpose
+from .batches import Batches
+from .failures import interrupted, result_closed
+from .rows import Rows
+from .running import Runner
+from .streams import Call, Stream, find_calls
+from .wire import Chunk, Kind, LogicalType
+
+T = TypeVar("T")
+
+log = logging.getLogger("duckraft.quack")
+
+_INLINE_ROWS = 24_576
+"""Where the client does not say, as DuckDB's own server."""
+MOST_OPEN = 16
+_UPLOADS = 4
+_UUID_BITS = 126
+_SMALL_BYTES = 16 << 10
+"""A request of up to this size is decoded in the event loop, unless it has rows."""
+
+
+@dataclass(slots=True, eq=False)
+class Query(Purpose):
+    """One PREPARE, until its rows are gone. rows: only the worker touches them. streams: by their ids."""
+
+    batches: Batches = field(default_factory=Batches)
+    rows: Rows | None = None
+    streams: dict[str, Stream] = field(default_factory=dict)
+    arrived: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set when all streams have ended, or never will."""
+    failure: Exception | None = None
+
+
+class Conversation:
+    """The requests of a session that has logged in."""
+
+    def __init__(self, attachment: Attachment, version: int) -> None:
+        self.attachment = attachment
+        self.version = version
+        self.uploads = asyncio.Semaphore(_UPLOADS)
+        """Held while a large request is read and answered: the others stay in the network."""
+        self._queries: dict[int, Query] = {}
+        self._tasks: set[asyncio.Task[None]] = set()
+        attachment.has_rows_open = lambda: any(
+            not one.batches.is_done for one in list(self._queries.values())
+        )
+        attachment.over.add_done_callback(lambda over: self._close_all(over.result()))
+
+    @cached_property
+    def _runner(self) -> Runner:
+        return Runner(self.attachment.session, self.version, self._before_statement)
+
+    def _before_statement(self, waits_while_paused: bool) -> None:
+        attachment = self.attachment
+        if waits_while_paused and not attachment.in_transaction:
+            attachment.wait_while_paused()
+        attachment.check_cancelled()
+        attachment.listening.statements += 1
+
+    async def answer(self, kind: Kind, body: bytes) -> wire.Response:
+        """The answer to a request. Raises errors.Error. Cancelling it cancels a statement that it has begun."""
+        if kind is Kind.HEARTBEAT_REQUEST:  # It is no use of the session, which may be idle for too long.
+            return await self._answer(wire.decode_request(body, self.version))
+        self.attachment.count_request(1)
+        try:
+            if len(body) <= _SMALL_BYTES and kind is not Kind.SEND_DATA_REQUEST:
+                request = wire.decode_request(body, self.version)
+            else:
+                request = await self._beside(lambda: wire.decode_request(body, self.version))
+            return await self._answer(request)
+        finally:
+            self.attachment.count_request(-1)
+
+    async def _answer(self, request: wire.Request) -> wire.Response:
+        match request:
+            case wire.PrepareRequest():
+                return await self._prepare(request)
+            case wire.FetchRequest():
+                return await self._fetch(request)
+            case wire.SendDataRequest():
+                await self._take_rows(request)
+                return wire.SendDataResponse()
+            case wire.AppendRequest():
+                await self.attachment.call(lambda: self._runner.append(request))
+            case wire.CancelRequest(uuid):
+                for key, query in self._queries.items():
+                    if uuid in (0, key):
+                        self._cancel(query)
+            case wire.Acknowledgement(uuid) if uuid in self._queries:
+                batches = self._queries[uuid].batches
+                batches.acknowledge(batches.count)
+            case wire.Disconnect():
+                self.attachment.close()
+                await asyncio.shield(self.attachment.over)
+        return wire.SuccessResponse()
+
+    # Statements.
+
+    async def _prepare(self, request: wire.PrepareRequest) -> wire.PrepareResponse:
+        calls = find_calls(request.sql) if self.version > 1 else []
+        is_fetched = self.version == 1 or request.query_uuid != 0
+        if calls and not is_fetched:
+            raise OperationalError("a statement that reads a stream needs a query_uuid", sqlstate="08P01")
+        key = request.query_uuid or secrets.randbits(_UUID_BITS)
+        uuid = key if is_fetched else 0
+        query = self._open(key)
+        try:
+            if calls:
+                types, names = await self._begin_fed(query, request.sql, calls)
+                return wire.PrepareResponse(types, names, True, (), uuid)
+            inline = _INLINE_ROWS if request.inline_rows is None else request.inline_rows
+            rows, chunks = await self._begin(query, request, inline if is_fetched else None)
+        except Exception as error:
+            self._close(query, error)
+            raise
+        finally:
+            if not is_fetched:
+                self._queries.pop(key, None)
+        if rows.is_over:
+            query.batches.add([], is_last=True)
+        else:
+            self._spawn(query, query.batches.fill(lambda: self._next_batch(query, rows)))
+        return wire.PrepareResponse(rows.types, rows.names, not rows.is_over, chunks, uuid)
+
+    def _open(self, key: int) -> Query:
+        """Make room for one more."""
+        if key in self._queries:
+            self._close(self._queries.pop(key), result_closed())
+        for query in self._queries.values():
+            # Version 1 does not say when it wants no more rows, nor version 3 that the last have come.
+            if query.batches.is_done or (self.version == 1 and query.rows is not None):
+                self._close(query, result_closed())
+        if len(self._queries) >= MOST_OPEN:
+            done = (old for old, query in self._queries.items() if query.batches.is_done)
+            oldest = next(done, next(iter(self._queries)))
+            self._close(self._queries.pop(oldest), result_closed())
+        self._queries[key] = Query()
+        return self._queries[key]
+
+    async def _begin(
+        self, query: Query, request: wire.PrepareRequest, inline: int | None
+    ) -> tuple[Rows, list[Chunk]]:
+        def begin() -> tuple[Rows, list[Chunk]]:
+            rows = self._runner.run(request.sql, is_clients_own=not request.query_uuid)
+            try:
+                chunks = rows.first(inline)
+            except BaseException:
+                rows.close()
+                raise
+            query.rows = rows
+            return rows, chunks
+
+        outcome = self.attachment.call(begin, query)
+        try:
+            return await asyncio.shield(outcome)
+        except asyncio.CancelledError:  # Its socket is gone.
+            is_commit = request.sql.strip("; \n").upper() == "COMMIT"
+            if not is_commit:
+                self._cancel(query)
+            outcome.add_done_callback(lambda _: self._note_unheard(query, outcome.exception(), is_commit))
+            raise
+
+    def _note_unheard(self, query: Query, failure: BaseException | None, is_commit: bool) -> None:
+        """Nobody has got the answer to a statement. A client cannot ask again what became of its COMMIT."""
+        self._close(query, result_closed())
+        if is_commit:
+            attachment = self.attachment
+            outcome = "00000" if failure is None else getattr(failure, "sqlstate", "XX000")
+            name = attachment.session_name or ""
+            log.warning("the client of session %s has not heard the end of its COMMIT: %s", name, outcome)
+            record = attachment.server.database.gateway.access.record
+            attachment.server.workers.start(
+                lambda: record(attachment.client(), "statement", "COMMIT", outcome, session=name)
+            )
+
+    def _next_batch(self, query: Query, rows: Rows) -> asyncio.Future[tuple[list[Chunk], bool]]:
+        return self.attachment.call(lambda: (rows.batch(), rows.is_over), query)
+
+    async def _fetch(self, request: wire.FetchRequest) -> wire.FetchResponse:
+        query = self._queries.get(request.query_uuid)
+        if query is None:
+            raise result_closed()
+        batches = query.batches
+        if self.version == 1:
+            index, chunks = await batches.following()
+        else:
+            # A client acknowledges the batch that it asks for, if that is the count of its INSERT.
+            batches.acknowledge(min(request.ack_index, request.batch_index - 1))
+            index, chunks = request.batch_index, await batches.numbered(request.batch_index)
+        return (
+            wire.FetchResponse(chunks, index) if chunks else wire.FetchResponse(total_batches=batches.count)
+        )
+
+    # Statements that read rows of the client.
+
+    async def _begin_fed(
+        self, query: Query, sql: str, calls: Sequence[Call]
+    ) -> tuple[list[LogicalType], list[str]]:
+        directory = self.attachment.served.database.gateway.scratch.path
+        query.streams = {call.stream_id: Stream(call.row, directory) for call in calls}
+        try:
+            types, names = await self.attachment.call(lambda: self._runner.describe(sql, calls), query)
+        except asyncio.CancelledError:
+            self._close(query, interrupted())
+            raise
+        self._spawn(query, self._run_fed(query, sql, calls, types))
+        return types, names
+
+    async def _run_fed(self, query: Query, sql: str, calls: Sequence[Call], types: list[LogicalType]) -> None:
+        def run() -> tuple[Rows, list[Chunk]]:
+            try:
+                rows = query.rows = self._runner.run_fed(sql, calls, query.streams)
+            finally:
+                for stream in query.streams.values():
+                    stream.close()
+            if list(rows.types) != types:
+                raise InternalError(
+                    "the statement has run, but its answer has other columns than were announced",
+                    outcome_known=False,
+                )
+            return rows, rows.batch()
+
+        await query.arrived.wait()
+        rows, chunks = await self.attachment.call(run, query)
+        query.batches.add(chunks, rows.is_over)
+        await query.batches.fill(lambda: self._next_batch(query, rows))
+
+    async def _take_rows(self, request: wire.SendDataRequest) -> None:
+        query = next(
+            (one for one in reversed(self._queries.values()) if request.stream_id in one.streams), None
+        )
+        if query is None:
+            raise OperationalError("no statement reads a stream of this id", sqlstate="08P01")
+        stream = query.streams[request.stream_id]
+
+        def take() -> None:
+            if request.chunks or request.batch_index is not None:
+                stream.add(request.batch_index or 0, request.chunks)
+            if request.total_batches is not None:
+                stream.end(request.total_batches)
+
+        try:
+            await self._beside(take)
+        except Error as error:
+            if not query.arrived.is_set():
+                self._close(query, error)
+            raise query.failure or error from None
+        if all(one.has_ended for one in query.streams.values()):
+            query.arrived.set()
+
+    # Ends.
+
+    def _cancel(self, query: Query) -> None:
+        """Have a statement end. What has run to its end all the same tells that, and not that it was cancelled."""
+        has_begun = query.rows is not None
+        if has_begun or (query.streams and not query.arrived.is_set()):
+            self._close(query, interrupted())
+        query.is_cancelled = True
+        # A client also cancels when it has rows enough. To stop what makes the next would fail its transaction.
+        if not (has_begun and self.attachment.in_transaction):
+            self.attachment.interrupt(query)
+
+    def _close(self, query: Query, why: Exception) -> None:
+        """Give up all that a statement holds; who asks for it gets this error, or an earlier one."""
+        if query.failure is not None:
+            return
+        was_done = query.batches.is_done
+        query.failure, query.is_cancelled = why, True
+        query.batches.fail(why)
+        query.arrived.set()
+
+        def close() -> None:
+            for one in (*query.streams.values(), query.rows):
+                if one is not None:
+                    one.close()
+
+        if not was_done:
+            self.attachment.call(close).add_done_callback(asyncio.Future.exception)
+
+    def _close_all(self, why: Error) -> None:
+        for query in self._queries.values():
+            self._close(query, why)
+            for stream in query.streams.values():
+                stream.close()
+
+    def _spawn(self, query: Query, work: Coroutine[Any, Any, None]) -> None:
+        """Go on with a statement behind the answer to its PREPARE."""
+
+        async def run() -> None:
+            try:
+                await work
+            except Exception as error:
+                self._close(query, error)
+
+        task = asyncio.create_task(run())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    def _beside(self, work: Callable[[], T]) -> asyncio.Future[T]:
+        """Have work done that needs no session, and so does not wait for its statements."""
+        done: Future[T] = Future()
+
+        def run() -> None:
+            if done.set_running_or_notify_cancel():
+                try:
+                    done.set_result(work())
+                except Exception as error:
+                    done.set_exception(error)
+
+        self.attachment.server.workers.start(run)
+        return asyncio.wrap_future(done)

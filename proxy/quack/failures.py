@@ -1,0 +1,72 @@
+"""Our errors as a client of Quack raises them.
+
+Quack has no place for an SQLSTATE, a detail or a hint, so they stand in the text. Promises: no kind is one that makes a
+client give up its attachment or its database (`FATAL`, `INTERNAL`).
+"""
+
+from __future__ import annotations
+
+import logging
+
+from duckraft.engine.errors import Error, InternalError, ProgrammingError, QueryCanceledError
+
+from .wire import ErrorResponse
+
+log = logging.getLogger("duckraft.quack")
+
+_KINDS = {
+    **dict.fromkeys(("42P01", "42P06", "42P07", "42704", "42710", "42723", "42883", "3D", "3F"), "Catalog"),
+    **dict.fromkeys(("22P02", "22007", "22008"), "Conversion"),
+    **dict.fromkeys(("25", "40", "55P03"), "TransactionContext"),
+    **dict.fromkeys(("28", "42501"), "Permission"),
+    **dict.fromkeys(("08", "53", "57", "58"), "IO"),
+    "0A": "Not implemented",
+    "22003": "Out of Range",
+    "2200H": "Sequence",
+    "22012": "Divide by Zero",
+    "23": "Constraint",
+    "2B": "Dependency",
+    "42": "Binder",
+    "42601": "Parser",
+    "53200": "Out of Memory",
+    "57014": "INTERRUPT",
+}
+"""DuckDB's kinds of exceptions, by an SQLSTATE or else by its class."""
+_OTHER_KIND = "Invalid Input"
+
+
+def error_response(error: Exception) -> ErrorResponse:
+    """What tells a client of an error. One that is not ours is a bug, and is logged."""
+    if isinstance(error, RecursionError):
+        error = ProgrammingError("the statement nests too deep", sqlstate="54001")
+    elif not isinstance(error, Error):
+        log.error("while answering a request", exc_info=error)
+        hint = "This is a bug in duckraft. Please report it."
+        error = InternalError(f"{type(error).__name__}: {error}", hint=hint)
+    state = error.sqlstate
+    lines = [error.message]
+    lines += [f"DETAIL: {error.detail}"] if error.detail else []
+    lines += [f"HINT: {error.hint}"] if error.hint else []
+    lines.append(f"SQLSTATE: {state}{_outlook(error)}")
+    kind = _KINDS.get(state) or _KINDS.get(state[:2], _OTHER_KIND)
+    return ErrorResponse("\n".join(lines), kind, (("sqlstate", state),))
+
+
+def _outlook(error: Error) -> str:
+    if not error.outcome_known:
+        return " (it may have taken effect)"
+    return " (it may succeed if it is tried again)" if error.retryable else ""
+
+
+def interrupted() -> QueryCanceledError:
+    """How a statement ends that was cancelled, in the words that clients know."""
+    return QueryCanceledError("Interrupted: query was cancelled")
+
+
+def result_closed() -> ProgrammingError:
+    """For who asks for rows that are no more, in the words that clients know."""
+    return ProgrammingError(
+        "Result has been closed",
+        sqlstate="24000",
+        hint="Later statements of this attachment have taken its place. ATTACH once for each thread.",
+    )

@@ -1,0 +1,267 @@
+"""What the statements of one client do in its session. In the session's worker.
+
+Promises: a scan has the types that the client was told, or fails. A COMMIT that has not committed fails.
+Leaves to others: messages, threads and cancelling (`attachment.py`), the statements themselves (the engine).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING
+
+import pyarrow as pa
+
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.results.result import Result
+from duckraft.engine.sql.classify import StatementKind, begins_as_write, classify
+from duckraft.engine.sql.isolation import Isolation
+from duckraft.engine.sql.names import object_name
+from duckraft.engine.sql.split import several_statements
+from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.types import quote_identifier
+
+from ..server import RUN_WHILE_PAUSED
+from . import wire
+from .catalog import ClientCatalog, changed
+from .rows import COUNT, Rows, nulls, rows_of, success
+from .statements import Scan, in_own_words, parse_scan, whole_name
+from .streams import Call, Stream, nulls_in
+from .tables import ToldTable
+from .wire import AppendRequest, LogicalType
+
+if TYPE_CHECKING:
+    from duckraft.engine.session import Session
+
+_BEGIN = "BEGIN TRANSACTION"
+_ENDS = ("COMMIT", "ROLLBACK")
+"""As clients write them by themselves."""
+_COMMITS = re.compile(r"(?i)\s*(?:commit|end)\b")
+_FILLS_TABLE = re.compile(r"INSERT INTO (.+) SELECT \* FROM ", re.DOTALL)
+# As DuckDB 1.5 prints them. Before a schema stands the name under which it has attached the database.
+_DEFINES_TABLE = re.compile(
+    r"(?:CREATE (?:OR REPLACE )?TABLE( +IF NOT EXISTS)? .*\)|DROP TABLE .*);", re.DOTALL
+)
+_MAKES_SCHEMA = re.compile(
+    r'(CREATE (?:OR REPLACE )?SCHEMA(?: +IF NOT EXISTS)? )(?:\w+|"(?:[^"]|"")+")\.(.*;)'
+)
+_ARRIVED = quote_identifier(HANDED_IN)
+
+
+class Runner:
+    """Methods may block, and raise errors.Error.
+
+    before: called ahead of each statement, with whether it has to wait while the server is paused.
+    """
+
+    def __init__(self, session: Session, version: int, before: Callable[[bool], None]) -> None:
+        self._session = session
+        self._version = version
+        self._before = before
+        self._catalog = ClientCatalog(session, version)
+        self._owes_begin = False
+        """Whether the client believes in a transaction that has not begun here."""
+
+    def run(self, sql: str, *, is_clients_own: bool) -> Rows:
+        """Run the statements of a text; the answer is that of the first with columns, or else of the last.
+
+        is_clients_own: whether it may be one that a client has added to those of its user.
+        """
+        if is_clients_own and self._passes_over(sql):
+            return success(self._version)
+        *earlier, last = [one.text for one in several_statements(sql)] or [sql]
+        with ExitStack() as undone:
+            first = None
+            for text in earlier:
+                result = self._execute(in_own_words(text))
+                if first is None and result.columns:
+                    undone.callback((first := result).close)
+                else:
+                    _drain(result)
+            if first is None:
+                return self._run_one(last, is_alone=not earlier)
+            _drain(self._execute(in_own_words(last)))
+            undone.pop_all()
+        return rows_of(first, self._version)
+
+    def append(self, request: AppendRequest) -> None:
+        """Insert the rows of a client of version 1."""
+        self._enter(StatementKind.INSERT)
+        chunk = request.chunk
+        name = (request.schema, request.table) if request.schema else (request.table,)
+        rows = pa.RecordBatchReader.from_batches(chunk.batch.schema, [chunk.batch])
+        table = self._catalog.find(name) if request.schema else None
+        if table is None:
+            sql = f"INSERT INTO {'.'.join(map(quote_identifier, name))} {_arrived(chunk.types)}"
+        else:
+            sql = self._filling(table, chunk.types, chunk.rows, nulls_in(chunk))
+        self._send(sql, rows).close()
+
+    def describe(self, sql: str, calls: Sequence[Call]) -> tuple[list[LogicalType], list[str]]:
+        """Types and names of the answer to a statement whose streams are still to come."""
+        if (table := self._table_filled(sql, calls)) is not None:
+            self._catalog.check_writable(table)
+            columns = None
+        else:
+            text = in_own_words(_with_relations(sql, calls, [_without_rows(call.row) for call in calls]))
+            resolved = self._session.resolution(text)
+            columns = self._session.describe(text if resolved is None else resolved.text).columns
+        columns = columns or (COUNT,)
+        return [wire.logical_type(one.type) for one in columns], [one.name for one in columns]
+
+    def run_fed(self, sql: str, calls: Sequence[Call], streams: Mapping[str, Stream]) -> Rows:
+        """Run a statement all of whose streams have come."""
+        self._enter(StatementKind.INSERT)
+        stream = streams[calls[0].stream_id]
+        if (table := self._table_filled(sql, calls)) is not None:
+            text = self._filling(table, stream.types, stream.count, stream.nulls)
+            return rows_of(self._send(text, stream.reader()), self._version)
+        # Rows that are handed in can be read once, and only while the statement starts.
+        with ExitStack() as made:
+            names = {key: self._keep(one, at, made) for at, (key, one) in enumerate(streams.items())}
+            text = _with_relations(sql, calls, [f"(FROM {names[call.stream_id]})" for call in calls])
+            result = self._send(in_own_words(text))
+        return rows_of(result, self._version)
+
+    def _keep(self, stream: Stream, number: int, made: ExitStack) -> str:
+        """Put a stream into a temporary table, until `made` ends; its name."""
+        name = quote_identifier(f"rows of the client {number}")
+        rows = _arrived(stream.types, stream.names)
+        self._send(f"CREATE OR REPLACE TEMP TABLE {name} AS {rows}", stream.reader()).close()
+
+        def drop() -> None:
+            with suppress(Error):  # A transaction that has failed takes it away by itself.
+                self._send(f"DROP TABLE temp.{name}").close()
+
+        made.callback(drop)
+        return name
+
+    def _passes_over(self, sql: str) -> bool:
+        """Whether this is a BEGIN that can wait, or the end of a transaction that never began.
+
+        Clients put one around each read, which on a replica would take it to the primary. Under READ COMMITTED a read
+        before the first change sees the same without.
+        """
+        if self._owes_begin:
+            self._owes_begin = sql not in _ENDS
+            return not self._owes_begin
+        is_weak = self._session.context.default_isolation is Isolation.READ_COMMITTED
+        self._owes_begin = sql == _BEGIN and is_weak and not self._session.in_transaction
+        return self._owes_begin
+
+    def _enter(self, kind: StatementKind) -> None:
+        """A statement of this kind is about to run."""
+        self._before(kind not in RUN_WHILE_PAUSED)
+        if self._owes_begin and kind is not StatementKind.QUERY:
+            self._send(_BEGIN).close()
+            self._owes_begin = False
+
+    def _run_one(self, sql: str, *, is_alone: bool) -> Rows:
+        scan = parse_scan(sql) if is_alone else None
+        table = None if scan is None else self._catalog.find(scan.table)
+        if scan is not None and table is not None:
+            return self._scan(table, scan)
+        # Version 1 sends the definitions that it has printed inside a transaction.
+        if is_alone and self._version == 1 and (self._owes_begin or self._session.in_transaction):
+            return rows_of(self._execute_printed(sql), self._version)
+        return rows_of(self._execute(in_own_words(sql)), self._version)
+
+    def _execute_printed(self, sql: str) -> Result:
+        if found := _MAKES_SCHEMA.fullmatch(sql):
+            return self._execute(found[1] + found[2])
+        if not (found := _DEFINES_TABLE.fullmatch(sql)):
+            return self._execute(in_own_words(sql))
+        schema, name = ("main", *object_name(sql, "TABLE"))[-2:]
+        key = schema.lower(), name.lower()
+        was_there = bool(found[1]) and self._catalog.exists(key)
+        result = self._execute(in_own_words(sql))
+        self._catalog.learn(key, was_there=was_there)
+        return result
+
+    def _execute(self, sql: str) -> Result:
+        kind = StatementKind.INSERT if begins_as_write(sql) else classify(sql).kind
+        self._enter(kind)
+        result = self._catalog.answer(sql) or self._session.execute(sql, arrow=wire.wants_arrow)
+        self._session.take_notices()  # Quack has no place for them.
+        if result.tag == "ROLLBACK" and _COMMITS.match(sql):
+            raise OperationalError(
+                "the transaction was rolled back, since one of its statements had failed", sqlstate="25P02"
+            )
+        return result
+
+    def _scan(self, table: ToldTable, scan: Scan) -> Rows:
+        self._enter(StatementKind.QUERY)
+        if not scan.positions:
+            ((count,),) = self._session.execute(f"SELECT count(*) FROM {table.full_name}").fetchall()
+            return nulls(count)
+        self._catalog.check_readable(table)
+        if not all(1 <= position <= len(table.columns) for position in scan.positions):
+            raise changed(table)
+        columns = [table.columns[position - 1] for position in scan.positions]
+        selected = ", ".join(column.value for column in columns)
+        rows = rows_of(self._send(f"SELECT {selected} FROM {table.full_name}"), self._version)
+        if list(rows.types) != [column.type for column in columns]:
+            rows.close()
+            raise changed(table)
+        return rows
+
+    def _table_filled(self, sql: str, calls: Sequence[Call]) -> ToldTable | None:
+        """The table, if this is the INSERT by which a client sends rows that it has made for all columns."""
+        found = _FILLS_TABLE.fullmatch(sql[: calls[0].start])
+        name = None if found is None or sql[calls[0].end :].strip("; \n") else whole_name(found[1])
+        return None if name is None or len(name) != 2 else self._catalog.find(name)
+
+    def _filling(
+        self, table: ToldTable, types: Sequence[LogicalType], rows: int, null_counts: Sequence[int]
+    ) -> str:
+        """The INSERT of rows that are handed in, which a client has made for all columns of a table."""
+        self._catalog.check_writable(table)
+        if len(types) != len(table.columns):
+            raise changed(table)
+        given = table.given(rows, null_counts)
+        source = _arrived(types, [column.name for column in table.columns])
+        if len(given) == len(types):
+            return f"INSERT INTO {table.full_name} {source}"
+        if not given:
+            raise OperationalError(
+                f"the rows for {table.full_name} have no values at all",
+                sqlstate="0A000",
+                hint="Send the statement as it is: FROM x.query('INSERT …').",
+            )
+        names = ", ".join(quote_identifier(column.name) for column in given)
+        return f"INSERT INTO {table.full_name} ({names}) SELECT {names} FROM ({source})"
+
+    def _send(self, sql: str, rows: pa.RecordBatchReader | None = None) -> Result:
+        """Run a statement that was written here, in DuckDB's dialect whatever the session's is."""
+        return self._session.execute(sql, rows=rows, arrow=wire.wants_arrow, written=sql)
+
+
+def _drain(result: Result) -> None:
+    """Have a statement run to its end whose rows nobody gets."""
+    try:
+        while result.streaming and (
+            next(result.batches(), None) if result.comes_as_arrow else result.fetchmany()
+        ):
+            pass
+    finally:
+        result.close()
+
+
+def _arrived(types: Sequence[LogicalType], names: Sequence[str] = ()) -> str:
+    """The query for the rows that are handed in."""
+    return (
+        f"SELECT {wire.select_list(types, names or [f'c{at}' for at in range(len(types))])} FROM {_ARRIVED}"
+    )
+
+
+def _without_rows(row: LogicalType) -> str:
+    values = ", ".join(f"CAST(NULL AS {kind.sql}) AS {quote_identifier(name)}" for name, kind in row.members)
+    return f"(SELECT {values} WHERE false)"
+
+
+def _with_relations(sql: str, calls: Sequence[Call], relations: Sequence[str]) -> str:
+    """The text with a relation in the place of each call."""
+    for call, relation in reversed(list(zip(calls, relations, strict=True))):
+        sql = sql[: call.start] + relation + sql[call.end :]
+    return sql

@@ -1,0 +1,82 @@
+"""The sessions of a server's Quack clients, by their ids. In the event loop.
+
+Promises: an id cannot be guessed, since it is all that a request has to show. A client whose session has ended is told
+why, once.
+Leaves to others: logging in (`attachment.py`), what a session is asked (`conversation.py`).
+"""
+
+from __future__ import annotations
+
+import platform
+import secrets
+import sys
+from typing import TYPE_CHECKING
+
+from duckraft.engine.errors import Error, NotSupportedError
+from duckraft.engine.storage import duck
+
+from . import wire
+from .attachment import Attachment, invalid_id
+from .conversation import Conversation
+from .tokens import parse_token
+
+if TYPE_CHECKING:
+    from ..server import Listening, Server
+
+_ID_BYTES = 16
+_LEASE_S = 60
+_LONGEST_LEASE_S = 3600
+_REMEMBERED_ENDS = 1000
+_APPLICATION_CHARACTERS = 64
+
+_SYSTEM = "osx" if sys.platform == "darwin" else sys.platform
+PLATFORM = f"{_SYSTEM}_{'arm64' if platform.machine() in ('arm64', 'aarch64') else 'amd64'}"
+"""As DuckDB calls it."""
+
+
+class Sessions:
+    """Those of one server, at all its listeners."""
+
+    def __init__(self, server: Server) -> None:
+        self._server = server
+        self._open: dict[str, Conversation] = {}
+        self._ended: dict[str, tuple[int, Error]] = {}
+        """The version of each, and why it has ended."""
+
+    def find(self, connection_id: str) -> Conversation | None:
+        """The session of this id, whose lease is renewed."""
+        found = self._open.get(connection_id)
+        if found is not None:
+            found.attachment.renew_lease()
+        return found
+
+    def why_missing(self, connection_id: str) -> tuple[int, Error]:
+        """What a client is told whose session is not there, and in which version: every client reads version 1."""
+        return self._ended.pop(connection_id, None) or (1, invalid_id())
+
+    async def open(self, request: wire.ConnectionRequest, listening: Listening, address: str) -> bytes:
+        """Let a client log in; the answer. Raises errors.Error."""
+        version = common_version(request)
+        lease_s = min(request.lease_s or _LEASE_S, _LONGEST_LEASE_S) if version > 1 else None
+        application = request.duckdb_version[:_APPLICATION_CHARACTERS]
+        attachment = Attachment(self._server, listening, address, application, lease_s)
+        await attachment.log_in(parse_token(request.token))
+        connection_id = secrets.token_hex(_ID_BYTES).upper()
+        self._open[connection_id] = Conversation(attachment, version)
+        attachment.over.add_done_callback(lambda over: self._forget(connection_id, over.result()))
+        answer = wire.ConnectionResponse(f"v{duck.VERSION}", PLATFORM, version, lease_s or 0)
+        return wire.encode(answer, version, connection_id)
+
+    def _forget(self, connection_id: str, why: Error) -> None:
+        self._ended[connection_id] = self._open.pop(connection_id).version, why
+        if len(self._ended) > _REMEMBERED_ENDS:
+            del self._ended[next(iter(self._ended))]
+
+
+def common_version(request: wire.ConnectionRequest) -> int:
+    """The latest that both speak. Raises NotSupportedError."""
+    common = [one for one in wire.VERSIONS if request.min_version <= one <= request.max_version]
+    if not common:
+        known = " and ".join(map(str, wire.VERSIONS))
+        raise NotSupportedError(f"Unsupported Quack version - server only supports versions {known} of quack")
+    return max(common)

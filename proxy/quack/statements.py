@@ -1,0 +1,165 @@
+"""Statements in the forms that get past a client's parser, or that a client prints, as duckraft has them.
+
+    CALL duckraft('any statement')
+    CREATE TABLE t (…) PARTITIONED BY (k) WITH (shards = 4, colocate_with = 'other')
+    CREATE TABLE t (…) WITH (reference = true)
+    ALTER TABLE t SET (shards = 8)        ALTER TABLE t SET PARTITIONED BY (k)
+
+Promises: any other text stays as it is.
+Leaves to others: what the clauses mean, and what is wrong with them (`duckraft.engine.sql.clauses`).
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.sql.lexer import Kind, matching_parenthesis, significant
+from duckraft.engine.sql.names import name_at
+from duckraft.engine.sql.words import Words
+from duckraft.engine.types import quote_identifier
+
+_OPTIONS = ("shards", "colocate_with", "reference")
+_USAGE = "The options are shards = 4, colocate_with = 'table' and reference = true."
+_SCAN = re.compile(r"SELECT (NULL::BOOLEAN|#[0-9]{1,9}(?:, #[0-9]{1,9})*) FROM (.+)", re.DOTALL)
+_MAY_DIFFER = re.compile(r"(?is)\s*(?:--|/\*|(?:call|from)\s+duckraft\b|create\b|alter\b)")
+
+
+@dataclass(frozen=True, slots=True)
+class Scan:
+    """How a client reads a table. positions: of its columns, from 1; none where it only counts rows."""
+
+    table: tuple[str, ...]
+    positions: tuple[int, ...]
+
+
+def parse_scan(sql: str) -> Scan | None:
+    """The scan that a text is; None if it is another statement."""
+    found = _SCAN.fullmatch(sql)
+    if found is None:
+        return None
+    name = whole_name(found[2])
+    positions = tuple(map(int, re.findall("[0-9]+", found[1])))
+    return None if name is None else Scan(name, positions)
+
+
+def whole_name(text: str) -> tuple[str, ...] | None:
+    """The parts of the name that a text is; None if it is more."""
+    lexemes = significant(text)
+    found = name_at(lexemes, 0)
+    return found[0] if found is not None and found[1] == len(lexemes) else None
+
+
+def in_own_words(sql: str) -> str:
+    """What one statement is to duckraft. Raises ProgrammingError."""
+    if not _MAY_DIFFER.match(sql):
+        return sql
+    words = Words(sql, _USAGE)
+    if words.take("CALL", "DUCKRAFT", "(") or words.take("FROM", "DUCKRAFT", "("):
+        return _called(words)
+    if words.take("ALTER", "TABLE"):
+        return _altered(sql, words)
+    if words.take("CREATE"):
+        words.take("OR", "REPLACE")
+        if words.take("TABLE"):
+            return _created(sql, words)
+    return sql
+
+
+def _called(words: Words) -> str:
+    words.usage = "It takes one statement as a string: CALL duckraft('SHOW SHARDS')."
+    text = None if words.next is None else words.next.string
+    if text is None:
+        raise words.error()
+    words.index += 1
+    words.expect(")")
+    words.finish()
+    return text
+
+
+def _created(sql: str, words: Words) -> str:
+    words.take("IF", "NOT", "EXISTS")
+    if not _step_over_name(words):
+        return sql
+    _parenthesis(sql, words)
+    first = words.index
+    clauses = _partitioning(sql, words)
+    if _has_options(words, "WITH"):
+        clauses += _options(words)
+    return _replaced(sql, words, first, clauses)
+
+
+def _altered(sql: str, words: Words) -> str:
+    words.take("IF", "EXISTS")
+    if not _step_over_name(words):
+        return sql
+    first = words.index
+    if _has_options(words, "SET"):
+        return _replaced(sql, words, first, _options(words))
+    return _replaced(sql, words, first, _partitioning(sql, words) if words.take("SET") else [])
+
+
+def _step_over_name(words: Words) -> bool:
+    found = name_at(words.lexemes, words.index)
+    if found is not None:
+        words.index = found[1]
+    return found is not None
+
+
+def _parenthesis(sql: str, words: Words) -> str:
+    """Step over a parenthesis if one comes next; its text."""
+    opening = words.next
+    if opening is None or opening.text != "(":
+        return ""
+    closing = matching_parenthesis(words.lexemes, words.index)
+    if closing is None:
+        return ""
+    words.index = closing + 1
+    return sql[opening.start : words.lexemes[closing].end]
+
+
+def _partitioning(sql: str, words: Words) -> list[str]:
+    return [f"SHARD BY HASH {_parenthesis(sql, words)}"] if words.take("PARTITIONED", "BY") else []
+
+
+def _has_options(words: Words, word: str) -> bool:
+    """Whether this word comes next, with a parenthesis that begins with an option of ours."""
+    ahead = words.lexemes[words.index : words.index + 3]
+    said = [(lexeme.string or lexeme.identifier).lower() for lexeme in ahead]
+    return len(said) == 3 and said[:2] == [word.lower(), "("] and said[2] in _OPTIONS
+
+
+def _options(words: Words) -> list[str]:
+    """Step over `WORD (name = value, …)`; the clauses that say the same."""
+    words.index += 2
+    clauses = [_option(words)]
+    while words.take(","):
+        clauses.append(_option(words))
+    words.expect(")")
+    return [clause for clause in clauses if clause]
+
+
+def _option(words: Words) -> str:
+    position = words.position
+    is_string = words.next is not None and words.next.kind is Kind.STRING
+    name = (words.string() if is_string else words.name()).lower()
+    words.expect("=")
+    value = words.value()
+    if name == "shards" and value.isascii() and value.isdigit():
+        return f"SHARDS {value}"
+    if name == "colocate_with" and (other := whole_name(value)) is not None:
+        return f"COLOCATE WITH {'.'.join(map(quote_identifier, other))}"
+    if name == "reference" and value.lower() in ("true", "false"):
+        return "REFERENCE" if value.lower() == "true" else ""
+    raise ProgrammingError(
+        f"{name} = {value} is no option of a table", sqlstate="22023", position=position, hint=_USAGE
+    )
+
+
+def _replaced(sql: str, words: Words, first: int, clauses: list[str]) -> str:
+    """The text with clauses in the place of the lexemes from `first` up to the next one."""
+    if not clauses and (words.index == first or words.lexemes[words.index - 1].text != ")"):
+        return sql
+    start, end = words.lexemes[first].start, words.lexemes[words.index - 1].end
+    return f"{sql[:start]} {' '.join(clauses)} {sql[end:]}"

@@ -1,0 +1,171 @@
+"""Tables as a client is told them: by a CREATE TABLE that any plain DuckDB can bind.
+
+One text that a client cannot bind fails its whole ATTACH. So a text has columns, types without names of their own,
+NOT NULL, the primary key, built-in collations and literal defaults, and nothing else: constraints are kept here.
+A client fills the columns that an INSERT leaves out by itself, with NULL where it knows no default. Promises: such a
+NULL never takes the place of a default.
+Leaves to others: which tables a client was told (`catalog.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from duckraft.engine.errors import NotSupportedError, ProgrammingError
+from duckraft.engine.session import Session
+from duckraft.engine.sql.collations import collations_in
+from duckraft.engine.types import quote_identifier
+
+from . import wire
+from .wire import LogicalType
+
+Key = tuple[str, str]
+"""Schema and name of a table, in lower case, as the catalog has them."""
+
+_WHERE = "WHERE database_name = current_database() AND NOT internal"
+_COLUMNS = "schema_name, table_name, column_name, data_type, is_nullable, column_default, is_generated"
+_BUILT_IN = frozenset({"nocase", "noaccent", "nfc"})
+"""Collations that need no extension."""
+_VALUE = r"-?[0-9]+(?:\.[0-9]*)?(?:[eE][-+]?[0-9]+)?|'(?:[^']|'')*'|true|false"
+_LITERAL = re.compile(rf"(?P<plain>{_VALUE})|CAST\((?P<text>'(?:[^']|'')*') AS (?P<type>[A-Za-z ]+)\)")
+_AS_TEXT = "VARCHAR"
+
+
+@dataclass(frozen=True, slots=True)
+class ToldColumn:
+    """A column. is_cast: whether it has a type that the client lacks. default: as SQL, if the client can be told.
+
+    is_filled_here: whether it has a default of which the client knows nothing, or is generated.
+    """
+
+    name: str
+    type: LogicalType
+    is_cast: bool
+    is_nullable: bool
+    default: str
+    is_filled_here: bool
+    is_generated: bool
+    collation: str = ""
+
+    @property
+    def value(self) -> str:
+        """SQL for its values as the client expects them."""
+        name = quote_identifier(self.name)
+        return f"CAST({name} AS {self.type.sql}) AS {name}" if self.is_cast else name
+
+
+@dataclass(frozen=True, slots=True)
+class ToldTable:
+    """A table."""
+
+    schema: str
+    name: str
+    columns: tuple[ToldColumn, ...]
+    primary_key: tuple[str, ...]
+
+    @property
+    def key(self) -> Key:
+        """As the catalog keeps it."""
+        return self.schema.lower(), self.name.lower()
+
+    @property
+    def full_name(self) -> str:
+        """As SQL."""
+        return f"{quote_identifier(self.schema)}.{quote_identifier(self.name)}"
+
+    @property
+    def shape(self) -> list[tuple[str, LogicalType]]:
+        """What a client that reads it relies on."""
+        return [(column.name, column.type) for column in self.columns]
+
+    @property
+    def sql(self) -> str:
+        """The CREATE TABLE. All names have quotes: which words need them depends on the client."""
+        parts = [self._definition(column) for column in self.columns]
+        if len(self.primary_key) > 1:
+            parts.append(f"PRIMARY KEY({', '.join(map(quote_identifier, self.primary_key))})")
+        return f"CREATE TABLE {self.full_name}({', '.join(parts)});"
+
+    def _definition(self, column: ToldColumn) -> str:
+        text = f"{quote_identifier(column.name)} {column.type.sql}"
+        if column.collation:
+            text += f" COLLATE {column.collation}"
+        if column.default:
+            text += f" DEFAULT({column.default})"
+        if self.primary_key == (column.name,):
+            return f"{text} PRIMARY KEY"
+        return text if column.is_nullable or column.name in self.primary_key else f"{text} NOT NULL"
+
+    def given(self, rows: int, nulls: Sequence[int]) -> list[ToldColumn]:
+        """The columns to which a client's rows give values. nulls: so many of the rows are NULL, in each column.
+
+        Raises errors.Error where it cannot be told what the client's user has meant.
+        """
+        return [
+            column
+            for column, count in zip(self.columns, nulls, strict=True)
+            if not (column.is_filled_here and self._is_left_out(column, rows, count))
+        ]
+
+    def _is_left_out(self, column: ToldColumn, rows: int, nulls: int) -> bool:
+        where = f'column "{column.name}" of {self.full_name}'
+        if column.is_generated and nulls < rows:
+            raise ProgrammingError(
+                f"{where} is generated, and takes no values", sqlstate="428C9", hint="Name the other columns."
+            )
+        if column.is_nullable and not column.is_generated and nulls:
+            raise NotSupportedError(
+                f"{where} has a computed default, and a DuckDB sends NULL both for that and for NULL",
+                hint="Give it values, or make it NOT NULL, or send the statement as it is: FROM x.query('INSERT …').",
+            )
+        return nulls == rows and (column.is_generated or not column.is_nullable)
+
+
+def read_tables(session: Session, version: int, only: Key | None = None) -> dict[Key, ToldTable]:
+    """The tables of a session's database as they are now, or just one. Raises errors.Error."""
+    where = _WHERE if only is None else f"{_WHERE} AND lower(schema_name) = $1 AND lower(table_name) = $2"
+    sql = f"SELECT schema_name, table_name, sql FROM duckdb_tables() {where} AND contains(sql, 'COLLATE')"
+    collations = {
+        (schema, table, column): collation
+        for schema, table, text in session.execute(sql, only, written=sql).fetchall()
+        for column, collation in collations_in(text)
+        if _BUILT_IN.issuperset(collation.lower().split("."))
+    }
+    sql = f"SELECT {_COLUMNS} FROM duckdb_columns() {where} ORDER BY column_index"
+    columns: dict[tuple[str, str], list[ToldColumn]] = defaultdict(list)
+    for schema, table, *about in session.execute(sql, only, written=sql).fetchall():
+        column = _column(version, *about)
+        columns[schema, table].append(
+            replace(column, collation=collations.get((schema, table, column.name), ""))
+        )
+    keys = {table.key: table.primary_key for table in session.database.catalog.listed_tables()}
+    return {
+        key: ToldTable(schema, name, tuple(found), keys[key])
+        for (schema, name), found in columns.items()
+        if (key := (schema.lower(), name.lower())) in keys
+    }
+
+
+def _column(
+    version: int, name: str, stored: str, is_nullable: bool, default: str | None, is_generated: bool
+) -> ToldColumn:
+    try:
+        own = wire.logical_type(stored)
+        kind = wire.known_to(own, version, is_stored=True)
+    except NotSupportedError:
+        own, kind = None, wire.logical_type(_AS_TEXT)
+    has_default = default not in (None, "NULL")
+    literal = _literal(default, stored) if default and not is_generated and kind == own else ""
+    is_filled_here = is_generated or (has_default and not literal)
+    return ToldColumn(name, kind, kind != own, is_nullable, literal, is_filled_here, is_generated)
+
+
+def _literal(default: str, stored: str) -> str:
+    """A default as a literal of the same meaning for a column of this type; empty if it is none."""
+    found = _LITERAL.fullmatch(default)
+    if found is None:
+        return ""
+    return found["plain"] or (found["text"] if found["type"].upper() == stored else "")

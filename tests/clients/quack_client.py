@@ -1,0 +1,72 @@
+"""A real DuckDB 1.5.5 with its extension for Quack, in a process of its own.
+
+It needs an environment of its own, with the packages of `quack-requirements.txt`: DUCKRAFT_QUACK_PYTHON names its
+interpreter. DuckDB loads the extensions only since its makers have signed them, and installs none by itself.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from typing import Any
+
+from tests.clients.programs import environment, missing, program
+
+_PROGRAM = """
+import importlib.util, json, pathlib, sys, duckdb
+connection = duckdb.connect(config={"autoinstall_known_extensions": False})
+connection.execute("SET enable_progress_bar = false")
+for name in ("httpfs", "quack"):
+    package = importlib.util.find_spec(f"duckdb_extension_{name}").submodule_search_locations[0]
+    connection.execute(f"LOAD '{next(pathlib.Path(package).glob(f'extensions/*/{name}.duckdb_extension'))}'")
+for line in sys.stdin:
+    try:
+        answer = {"rows": connection.execute(json.loads(line)).fetchall()}
+    except duckdb.Error as error:
+        answer = {"error": str(error)}
+    print(json.dumps(answer, default=str), flush=True)
+"""
+
+
+class RefusedError(Exception):
+    """What DuckDB has raised."""
+
+
+def python() -> str:
+    """The interpreter that has the clients; the test is skipped where there is none."""
+    return program(os.environ.get("DUCKRAFT_QUACK_PYTHON") or missing("DuckDB 1.5.5 (DUCKRAFT_QUACK_PYTHON)"))
+
+
+class RealDuckDB:
+    """Until the block ends."""
+
+    def __init__(self) -> None:
+        self._process = subprocess.Popen(
+            [python(), "-I", "-c", _PROGRAM],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            env=environment(),
+        )
+
+    def __call__(self, sql: str) -> list[tuple[Any, ...]]:
+        """The rows of a statement, with texts for values that JSON lacks. Raises RefusedError."""
+        assert self._process.stdin is not None
+        assert self._process.stdout is not None
+        print(json.dumps(sql), file=self._process.stdin, flush=True)
+        answer = json.loads(self._process.stdout.readline())
+        if "error" in answer:
+            raise RefusedError(answer["error"])
+        return [tuple(row) for row in answer["rows"]]
+
+    def attach(self, port: int, token: str = "anything", more: str = "", name: str = "x") -> None:
+        """Attach a server of this machine."""
+        self(f"ATTACH 'quack:127.0.0.1:{port}' AS {name} (TOKEN '{token}'{more})")
+
+    def __enter__(self) -> RealDuckDB:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._process.kill()
+        self._process.communicate()
