@@ -220,6 +220,10 @@ class Cluster(Protocol):
         """
         ...
 
+    def open_reader(self, node: str, client: Client, timeout_s: float) -> PrimarySession:
+        """A session at another node, for the same client and for what changes nothing. Raises errors.Error."""
+        ...
+
     def wait_readable(
         self,
         consistency: Consistency,

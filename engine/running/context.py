@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -130,6 +131,10 @@ class Context:
         are read; `Session.take_notices` empties it."""
         self.file_copies: list[Path] = []
         """The directories of copies that it has made of files to read them; see `files/reading_files.py`."""
+        self.partitions: dict[str, ExitStack] = {}
+        """By name, what ends the partitions and sinks that it has open."""
+        self.as_meant: Callable[[str], str] = str
+        """A text that its client sends inside of a statement, in DuckDB's SQL and without need of a search path."""
         self.wants_arrow: WantsArrow | None = None
         """Which queries of the statement that runs give their rows as Arrow."""
         self.wants_exact: WantsArrow | None = None

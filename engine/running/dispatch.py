@@ -65,6 +65,10 @@ def _change_roles(context: Context, statement: Statement, parameters: Parameters
 
 
 def _administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if statement.object_kind == "PARTITIONS":
+        from .partitions.statements import run as run_partitions
+
+        return run_partitions(context, statement.text, parameters)
     if statement.object_kind != "TASK":
         return administering.administer(context, statement, parameters)
     from .resharding.statements import run as reshard

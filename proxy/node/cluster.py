@@ -12,6 +12,7 @@ import secrets
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 from duckraft.engine.coordination.cluster_settings import checked
 from duckraft.engine.coordination.configuration import ClusterConfiguration
@@ -146,6 +147,10 @@ class NodeCluster:
                     retryable=True,
                 )
             time.sleep(min(_STEP_S, timeout_s))
+
+    def open_reader(self, node: str, client: Client, timeout_s: float) -> PrimarySession:
+        """A session at another node, for what changes nothing. Raises errors.Error."""
+        return self._open_session(self._member(node).number, replace(client, is_reader=True), timeout_s)
 
     def wait_readable(
         self,

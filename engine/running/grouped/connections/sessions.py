@@ -320,6 +320,7 @@ class GroupSessions:
     def close(self) -> None:
         """End all of them, with what they have open."""
         self._is_closed = True
+        self._context.connections.on_interrupt.discard(self.stop)
         for other in (*self._spare, *self._at.values()):
             other.close()
         self._spare.clear()

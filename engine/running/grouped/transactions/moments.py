@@ -105,6 +105,11 @@ def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]])
         for look in looks.values():
             look()
         return
+    at_one_moment(sessions, looks)
+
+
+def at_one_moment(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+    """Make each group's look while all of them show one moment, perhaps more than once. Raises errors.Error."""
     holders = sessions.lend()
     try:
         _Cutting(holders, looks).run(lambda: looks)

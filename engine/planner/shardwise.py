@@ -1,0 +1,66 @@
+"""Whether the rows of a query are those that its own text gives on each shard, one shard after the other.
+
+Then nobody has to merge them, and each shard can be read by somebody else.
+Leaves to others: which joins a shard can do alone (`block.py`), reading the shards (`running/partitions`).
+"""
+
+from __future__ import annotations
+
+from ..catalog.model import Catalog
+from ..sql.fingerprint import number_parameters
+from ..types import Parameters
+from .aggregate import grouping_of, groups_stay_apart
+from .analysis import analyse
+from .binder import Binder
+from .block import Block, as_block
+from .conditions import collect
+from .parsing import DIALECT
+from .query import Query
+from .route import routers
+
+_NEED_ALL_ROWS = {"order": "ORDER BY", "limit": "LIMIT", "offset": "OFFSET", "distinct": "DISTINCT"}
+
+
+def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> dict[int, int] | str:
+    """The place of each shard that can have rows of a query, by its number; or why they cannot answer one by one."""
+    try:
+        block = _block(number_parameters(text), parameters, catalog, binder)
+    except RecursionError:
+        return "the text nests too deep"
+    if isinstance(block, str):
+        return block
+    if (why := _why_merged(block, binder)) is not None:
+        return why
+    table = next(ref.table for ref in block.own_refs if not ref.table.is_reference)
+    return {shard: table.placements[shard] for shard in block.shards}
+
+
+def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> Block | str:
+    analysis = analyse(text, catalog)
+    if analysis is None:
+        return "the text is not analysed"
+    if analysis.others:
+        return f"it reads what is no table of the database: {', '.join(dict.fromkeys(analysis.others))}"
+    if not analysis.refs:
+        return "it reads no table"
+    if analysis.uses_row_numbers() or analysis.tells_its_database():
+        return "it asks for what each shard would answer otherwise"
+    if not binder.same_meaning(text, analysis.root.sql(dialect=DIALECT)):
+        return "the text is not understood for sure"
+    conditions = collect(analysis, binder.is_collated)
+    routes = {ref: router.route(parameters) for ref, router in routers(analysis, conditions).items()}
+    return as_block(Query(analysis, conditions, routes), analysis.root, binder)
+
+
+def _why_merged(block: Block, binder: Binder) -> str | None:
+    """Why the rows of the shards are not yet those of the query, if they are not."""
+    for part, words in _NEED_ALL_ROWS.items():
+        if block.select.args.get(part) is not None:
+            return f"{words} needs all rows in one place"
+    grouping = grouping_of(block, binder)
+    if isinstance(grouping, str):
+        return grouping
+    is_aggregated = grouping.is_aggregated or block.select.args.get("having") is not None
+    if is_aggregated and groups_stay_apart(block, grouping) is None:
+        return "it aggregates, and not by the shard key"
+    return None

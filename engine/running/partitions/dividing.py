@@ -1,0 +1,202 @@
+"""A query is divided into partitions: one for each shard if these can answer it alone, else one for all of it.
+
+Promises: together they have the rows that the query would give now in this session, each once. Whoever may not run the
+query gets none.
+Leaves to others: the snapshots (`keepers.py`), reading (`reading.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from ...catalog.grouped import groups_for, planned_over
+from ...errors import Error, Notice, ProgrammingError
+from ...gateway.access_control import EMBEDDED
+from ...planner.shardwise import shardwise
+from ...results.opening import always
+from ...results.result import Result
+from ...sql.classify import StatementKind
+from ...sql.lexer import significant
+from ...sql.statement import Statement
+from ...storage import interruption
+from ...types import Column, Parameters
+from ..changing import temporary
+from ..forwarding import forwarding
+from ..grouped.connections.home import takes_part
+from ..grouped.names.naming import named
+from ..grouped.names.own_types import written_out
+from ..grouped.names.views import with_views
+from ..permitting import permission
+from . import registry
+from .addresses import addresses
+from .keepers import Keepers, keep_at_home, keep_in_groups
+from .reading import Ticket, WholeAnswer
+from .snapshots import WHOLE, DefinitionsChangedError
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ..context import Context
+
+COLUMNS = (
+    Column("name", "VARCHAR"),
+    Column("schema", "BLOB"),
+    Column("directory", "VARCHAR"),
+    Column("shard", "INTEGER"),
+    Column("group", "VARCHAR"),
+    Column("nodes", "VARCHAR[]"),
+    Column("addresses", "VARCHAR[]"),
+    Column("tickets", "VARCHAR[]"),
+)
+"""Of a row for each partition. The first three are the same in all; the lists tell who can be asked for it, and how."""
+
+_TRIES = 5
+
+
+@dataclass(frozen=True, slots=True)
+class _Partition:
+    """shard: None if it is all of a group, or of the query. tickets: by node, first the one that is to read it."""
+
+    shard: int | None
+    group: str | None
+    tickets: dict[str, Ticket]
+
+
+_Divided = tuple["pa.Schema", Sequence[_Partition]]
+
+
+def divide(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Open the partitions of a query, and tell them. Raises errors.Error."""
+    forwarding.catch_up(context)
+    statement = Statement(context.as_meant(sql))
+    if statement.kind is not StatementKind.QUERY:
+        raise ProgrammingError(
+            "only a query has partitions", sqlstate="42809", hint="Rows go into a table by a sink."
+        )
+    permission.admit(context, statement)
+    name = registry.new_name()
+    with registry.opening(context, name) as stack:
+        divided = _by_shards(context, stack, statement, parameters)
+        if isinstance(divided, str):
+            why, divided = divided, _as_one(context, stack, statement, parameters)
+            context.notices.append(
+                Notice(
+                    "the query is one partition, whose rows wait in a file",
+                    detail=f"The shards cannot answer it one by one: {why}.",
+                    hint="Select, filter and join by the shard key here, and leave the rest to the readers.",
+                )
+            )
+        is_embedded = context.client.protocol == EMBEDDED
+        directory = str(registry.new_files(context, stack).directory) if is_embedded else None
+        (schema, partitions), known = divided, addresses(context)
+    common = (name, schema.serialize().to_pybytes(), directory)
+    rows = [
+        (
+            *(*common, one.shard, one.group, list(one.tickets)),
+            [known.get(node) for node in one.tickets],
+            [ticket.encode() for ticket in one.tickets.values()],
+        )
+        for one in partitions
+    ]
+    return Result(COLUMNS, "SELECT", rows=rows, rowcount=len(rows))
+
+
+def _by_shards(
+    context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
+) -> _Divided | str:
+    """A partition for each shard, or the reason why not. What changes meanwhile makes it begin anew."""
+    if (why := _sees_more(context, statement.text)) is not None:
+        return why
+    is_alone = context.connections.transactions.explicit is None
+    for left in reversed(range(_TRIES)):
+        try:
+            with ExitStack() as attempt:
+                divided = _attempt(context, attempt, statement, parameters)
+                stack.enter_context(attempt.pop_all())
+        except Error as error:
+            if not (error.retryable and left and is_alone):
+                raise
+            interruption.check()
+            forwarding.catch_up(context)
+        else:
+            break
+    return divided
+
+
+def _sees_more(context: Context, sql: str) -> str | None:
+    """What the session sees that a snapshot of a shard would not, if anything."""
+    transaction, groups = context.connections.transactions.explicit, context.group_sessions
+    if transaction is not None and (
+        not transaction.isolation.sees_anew
+        or context.connections.snapshots.is_held
+        or takes_part(context)
+        or (groups is not None and groups.begun)
+    ):
+        return "its transaction has changes or a moment of its own"
+    if context.has_own_macros or context.gateway.calls_macro(sql):
+        return "it may call a macro, which no shard knows"
+    return "a temporary table hides one of the database" if temporary.hides(context, sql) else None
+
+
+def _attempt(
+    context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
+) -> _Divided | str:
+    catalog, viewed = context.gateway.catalog, with_views(context, statement)
+    tables = named(context, viewed) if catalog.grouped else []
+    groups = groups_for(tables)
+    sql = written_out(context.gateway, viewed.text) if tables else statement.text
+    with context.binder.given(parameters) as binder:
+        planned = planned_over(catalog, groups, context.temporaries) if tables else catalog
+        places = shardwise(sql, parameters, planned, binder)
+    if isinstance(places, str):
+        return places
+    # As any query, this one waits for definitions that are not committed, and for rows that are changing places.
+    with closing(_run(context, f"{_without_semicolon(statement)}\nLIMIT 0", parameters)) as result:
+        schema = result.fetch_record_batch().schema
+    query = (sql, parameters)
+    if tables:
+        kept = keep_in_groups(context, stack, [groups[place] for place in places.values()], tables, query)
+        forwarding.catch_up(context)
+        if context.gateway.catalog.version != catalog.version:
+            raise DefinitionsChangedError
+        return schema, [
+            _Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in kept.items()
+        ]
+    keepers = keep_at_home(context, stack, list(places.values()), query, catalog.version)
+    return schema, [
+        _Partition(shard, None, _tickets(keepers, place, turn))
+        for turn, (shard, place) in enumerate(places.items())
+    ]
+
+
+def _tickets(keepers: Keepers, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
+    """By node, from the one whose turn it is."""
+    nodes = list(keepers.nodes)
+    first = turn % len(nodes)
+    return {
+        node: Ticket(keepers.name, place, group, node if group else "")
+        for node in (*nodes[first:], *nodes[:first])
+    }
+
+
+def _as_one(context: Context, stack: ExitStack, statement: Statement, parameters: Parameters) -> _Divided:
+    """Run the query, and keep its rows on this node."""
+    files, name = registry.new_files(context, stack), registry.new_name()
+    with closing(_run(context, statement.text, parameters)) as result:
+        schema = result.fetch_record_batch().schema
+        file, _ = files.add(schema, result.batches())
+    registry.publish(context, stack, name, WholeAnswer(result.columns, files, file))
+    cluster = context.gateway.cluster
+    return schema, [_Partition(None, None, {"" if cluster is None else cluster.node: Ticket(name)})]
+
+
+def _run(context: Context, sql: str, parameters: Parameters) -> Result:
+    context.wants_arrow = always
+    return context.run(sql, parameters)
+
+
+def _without_semicolon(statement: Statement) -> str:
+    return statement.text[: next(one.end for one in reversed(significant(statement.text)) if one.text != ";")]

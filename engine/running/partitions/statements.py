@@ -1,0 +1,54 @@
+"""What the statements about partitions do (`sql/partitions.py`). They are for `dbapi`, and for other nodes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...errors import ProgrammingError
+from ...results.result import Result
+from ...sql.partitions import Verb, malformed, parse_partitions
+from ...types import Parameters
+from . import dividing, reading, registry, sinks, snapshots
+
+if TYPE_CHECKING:
+    from ..context import Context
+
+_KEPT = "kept for another node"
+"""Its session has one set of snapshots at a time."""
+
+
+def run(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Run one of them. Raises errors.Error."""
+    match parse_partitions(sql):
+        case Verb.OF, [str(query)]:
+            return dividing.divide(context, query, parameters)
+        case Verb.READ, [str(ticket)]:
+            return reading.read(context, reading.Ticket.decode(ticket))
+        case Verb.FOR, [str(insert)]:
+            return sinks.open_sink(context, insert)
+        case Verb.WRITE, [str(name)]:
+            return sinks.write(context, name)
+        case Verb.COMMIT, [str(name), *receipts]:
+            return sinks.commit(context, name, [str(receipt) for receipt in receipts])
+        case Verb.CLOSE, [str(name)]:
+            registry.close(context, name)
+        case Verb.KEEP, [str(name), str(query)]:
+            _keep(context, name, [snapshots.WHOLE], (query, parameters), None)
+        case Verb.KEEP, [str(name), str(query), int(version), *places]:
+            _keep(context, name, [int(place) for place in places], (query, parameters), version)
+        case _:
+            raise malformed()
+    return Result((), "PARTITIONS")
+
+
+def _keep(
+    context: Context, name: str, places: list[int], query: tuple[str, Parameters], version: int | None
+) -> None:
+    if not context.client.node:  # Only that node has looked at the rights, and at what the query is.
+        raise ProgrammingError(
+            "only another node may have snapshots kept",
+            sqlstate="42501",
+            hint="Ask for PARTITIONS OF a query.",
+        )
+    with registry.opening(context, _KEPT) as stack:
+        snapshots.keep(context, stack, name, places, query, version)

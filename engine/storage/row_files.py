@@ -1,0 +1,105 @@
+"""Rows that wait as files of Arrow in a directory, which several threads and processes may fill and read at once.
+
+Promises: a file whose name was given out is whole. Nothing is synced: the files are worthless after a crash.
+Leaves to others: making and removing the directory.
+"""
+
+from __future__ import annotations
+
+import re
+import secrets
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pyarrow as pa
+
+from ..errors import OperationalError
+from . import interruption
+from .directory import file_error
+
+_NAME = re.compile(r"[0-9a-f]{32}")
+
+
+@dataclass(frozen=True, slots=True)
+class RowFiles:
+    """Those of one directory."""
+
+    directory: Path
+
+    def add(self, schema: pa.Schema, batches: Iterable[pa.RecordBatch]) -> tuple[str, int]:
+        """Write one more file: its name, and how many rows it has. Raises errors.Error, and what `batches` do."""
+        name, count = secrets.token_hex(16), 0
+        path = self.directory / name
+        try:
+            with _Writer(path, schema) as writer:
+                for batch in batches:
+                    interruption.check()
+                    writer.write(batch)
+                    count += batch.num_rows
+        except BaseException:
+            path.unlink(missing_ok=True)
+            raise
+        return name, count
+
+    def schema(self, name: str) -> pa.Schema:
+        """That of a file. Raises OperationalError."""
+        with self._open(name) as file:
+            return pa.ipc.open_stream(file).schema
+
+    def batches(self, name: str) -> Iterator[pa.RecordBatch]:
+        """The rows of a file, which is opened when the first are asked for. Raises OperationalError."""
+        with self._open(name) as file:
+            try:
+                yield from pa.ipc.open_stream(file)
+            except OSError as error:
+                raise file_error(error, "cannot read rows that were kept") from None
+
+    def _open(self, name: str) -> pa.NativeFile:
+        if not _NAME.fullmatch(name):
+            raise closed()
+        try:
+            return pa.OSFile(str(self.directory / name))
+        except FileNotFoundError:
+            raise closed() from None
+        except OSError as error:
+            raise file_error(error, "cannot read rows that were kept") from None
+
+
+class _Writer:
+    """Tells what goes wrong with the file from what the source of its rows raises, which may be an OSError, too."""
+
+    def __init__(self, path: Path, schema: pa.Schema) -> None:
+        try:
+            self._file = pa.OSFile(str(path), "wb")
+            self._stream = pa.ipc.new_stream(self._file, schema)
+        except FileNotFoundError:
+            raise closed() from None
+        except OSError as error:
+            raise file_error(error, "cannot keep rows") from None
+
+    def write(self, batch: pa.RecordBatch) -> None:
+        try:
+            self._stream.write_batch(batch)
+        except OSError as error:
+            raise file_error(error, "cannot keep rows") from None
+
+    def __enter__(self) -> _Writer:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        try:
+            with self._file:
+                self._stream.close()
+        except OSError as error:
+            if kind is None:
+                raise file_error(error, "cannot keep rows") from None
+
+
+def closed() -> OperationalError:
+    """That partitions, or a sink, are asked for which are not there."""
+    return OperationalError(
+        "there are no such partitions, and no such sink, for this user here",
+        sqlstate="55000",
+        hint="They end when they are closed, and with the connection that has made them. Begin anew.",
+    )

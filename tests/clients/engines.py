@@ -1,0 +1,57 @@
+"""The recipes of docs/partitions.md, each run as it stands there, in a network of its own.
+
+Ray and Spark listen on many ports and look for clouds around them. There they find nothing but loopback.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+PYTHON = os.environ.get("DUCKRAFT_ENGINES_PYTHON", sys.executable)
+"""That which has the engines."""
+
+_RECIPE = re.compile(r"^### ([^\n]+)\n+```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+RECIPES = dict(_RECIPE.findall((ROOT / "docs" / "partitions.md").read_text()))
+
+_ALONE = ("unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
+"""Whatever the program leaves running ends with it."""
+_SETTINGS = {
+    "RAY_USAGE_STATS_ENABLED": "0",
+    "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # On every system this keeps it to loopback.
+    "SPARK_LOCAL_IP": "127.0.0.1",
+    "SPARK_LOCAL_HOSTNAME": "localhost",
+    "PYSPARK_PYTHON": PYTHON,
+    "PYSPARK_SUBMIT_ARGS": "--master local[2] --conf spark.ui.enabled=false pyspark-shell",
+    "PYTHONPATH": f"{ROOT / 'tests' / '_importroot'}{os.pathsep}{ROOT}",
+}
+
+
+def can_be_alone() -> bool:
+    """Whether this system lets us make a network."""
+    has_programs = shutil.which("unshare") and shutil.which("ip")
+    return bool(has_programs) and subprocess.run([*_ALONE, "true"], capture_output=True).returncode == 0
+
+
+def has(module: str) -> bool:
+    """Whether an engine is installed."""
+    code = f"import importlib.util, sys; sys.exit(importlib.util.find_spec({module!r}) is None)"
+    return subprocess.run([PYTHON, "-c", code], capture_output=True).returncode == 0
+
+
+def run_alone(arguments: list[str], folder: Path, timeout_s: float) -> subprocess.CompletedProcess[str]:
+    """What Python says to these arguments in a new network."""
+    return subprocess.run(
+        [*_ALONE, "sh", "-c", 'ip link set lo up && "$@"', "sh", PYTHON, *arguments],
+        cwd=folder,
+        env={**os.environ, **_SETTINGS},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=timeout_s,
+    )

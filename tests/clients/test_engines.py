@@ -1,0 +1,57 @@
+"""Ray, Dask, Spark, polars and PyTorch copy a table by the recipes of the manual, while it is being emptied."""
+
+from __future__ import annotations
+
+import pytest
+
+from .engines import RECIPES, can_be_alone, has, run_alone
+from .programs import missing
+
+MODULES = {"Ray Data": "ray", "Dask": "dask", "Spark": "pyspark", "polars": "polars", "PyTorch": "torch"}
+
+BEFORE = """
+import duckraft
+from duckraft.engine.database import Database
+from duckraft.proxy.lines.connection import LinesConnection
+from tests.proxy.serving import serving
+
+ROWS = "SELECT range AS id, range / 4 AS total FROM range(50000)"
+
+
+def copy(connection):
+    connection.execute(f"CREATE TABLE orders SHARD BY HASH (id) AS {ROWS}")
+    connection.execute("CREATE TABLE copied (id BIGINT PRIMARY KEY, total DOUBLE)")
+    with connection.partitions("FROM orders") as parts, connection.sink("copied") as sink:
+        connection.execute("DELETE FROM orders")
+        globals().update(parts=parts, sink=sink)
+        exec(RECIPE, globals())
+    same = f"SELECT count(*), count(*) FILTER ((id, total) IN ({ROWS})) FROM copied"
+    print("copied", len(parts), connection.execute(same).fetchall())
+
+
+with Database.open() as database, serving(database, LinesConnection) as running:
+    with duckraft.connect(f"duckraft://127.0.0.1:{running.port}") as connection:
+        copy(connection)
+"""
+EMBEDDED = """
+with duckraft.connect() as connection:
+    copy(connection)
+"""
+
+
+def test_every_recipe_is_run():
+    assert RECIPES.keys() == MODULES.keys()
+
+
+@pytest.mark.parametrize("engine", MODULES)
+def test_a_recipe(engine, tmp_path):
+    if not has(MODULES[engine]):
+        missing(MODULES[engine])
+    if not can_be_alone():
+        pytest.skip("this system does not let us make a network")
+    has_embedded = engine != "PyTorch"  # Its workers are forked.
+    script = tmp_path / "recipe.py"
+    script.write_text(f"RECIPE = {RECIPES[engine]!r}\n{BEFORE}{EMBEDDED if has_embedded else ''}")
+    done = run_alone([str(script)], tmp_path, 280)
+    told = [line for line in done.stdout.splitlines() if line.startswith("copied")]
+    assert told == ["copied 4 [(50000, 50000)]"] * (1 + has_embedded), done.stderr[-4000:]

@@ -1,0 +1,159 @@
+"""Sinks of a database in this process and on a server: the rows of the receipts, all of them or none."""
+
+from __future__ import annotations
+
+import copy
+import datetime
+import decimal
+import multiprocessing
+import uuid
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+
+import pandas as pd
+import pyarrow as pa
+import pytest
+
+import duckraft
+
+from .connecting import WAYS, connected
+
+
+@pytest.fixture(params=WAYS)
+def connection(request):
+    with connected(request.param) as connection:
+        connection.execute(
+            "CREATE TABLE t (k BIGINT PRIMARY KEY, v VARCHAR DEFAULT 'none') SHARD BY HASH (k)"
+        )
+        yield connection
+
+
+def keys(*values):
+    return pa.table({"k": pa.array(values, pa.int64())})
+
+
+def rows(connection):
+    return connection.execute("FROM t ORDER BY k").fetchall()
+
+
+def state_of(run):
+    with pytest.raises(duckraft.Error) as caught:
+        run()
+    return caught.value.sqlstate
+
+
+def test_many_write_at_once_and_nothing_shows_before_the_commit(connection):
+    pieces = [keys(*range(start, start + 1000)) for start in range(0, 8000, 1000)]
+    with (
+        connection.sink("t") as sink,
+        ThreadPoolExecutor(4) as threads,
+        ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as processes,
+    ):
+        receipts = [*threads.map(sink.write, pieces[2:]), *processes.map(sink.write, pieces[:2])]
+        assert rows(connection) == []
+        assert sink.commit(receipts) == 8000
+    assert rows(connection) == [(k, "none") for k in range(8000)]
+
+
+def test_a_task_that_ran_twice_or_broke_off_counts_once(connection):
+    def breaking():
+        yield from keys(7, 8).to_batches()
+        raise OSError("the worker's disk")
+
+    with connection.sink("t") as sink:
+        sink.write(keys(1, 2))
+        with pytest.raises(OSError, match="the worker's disk"):
+            sink.write(breaking())
+        again = sink.write(keys(1, 2))
+        assert sink.commit([again, again]) == 2
+    assert rows(connection) == [(1, "none"), (2, "none")]
+
+
+def test_rows_of_any_kind_and_of_different_columns(connection):
+    with connection.sink('main."T"') as sink:
+        given = (
+            pd.DataFrame({"v": ["one", None], "k": [1, 2]}, index=["a", "b"]),
+            pa.record_batch({"K": pa.array([3], pa.int8())}),
+            keys(4).to_reader(),
+            iter(pa.table({"k": ["5"], "v": pa.array(["five"]).dictionary_encode()}).to_batches()),
+            iter([]),
+            keys(),
+        )
+        assert sink.commit(map(sink.write, given)) == 5
+    assert rows(connection) == [(1, "one"), (2, None), (3, "none"), (4, "none"), (5, "five")]
+
+
+def test_values_arrive_as_they_were(connection):
+    connection.execute(
+        "CREATE TABLE w (k UUID, b BOOLEAN, d DECIMAL(30, 2), at_ TIMESTAMPTZ, l INTEGER[], s STRUCT(x BLOB))"
+    )
+    at = datetime.datetime(2026, 1, 2, 3, 4, 5, 6, datetime.UTC)
+    row = (uuid.UUID(int=5), True, decimal.Decimal("1" * 27 + ".25"), at, [1, None], {"x": b"\0\xff"})
+    table = pa.table([[str(row[0])], *([value] for value in row[1:])], ["k", "b", "d", "at_", "l", "s"])
+    with connection.sink("w") as sink:
+        sink.commit([sink.write(table)])
+    assert connection.execute("FROM w").fetchall() == [row]
+
+
+@pytest.mark.parametrize("bad", [keys(1), pa.table({"k": ["many"]})], ids=["a duplicate", "another schema"])
+def test_one_bad_row_keeps_all_out_and_the_sink_open(connection, bad):
+    with connection.sink("t") as sink:
+        good = sink.write(keys(*range(100)))
+        assert state_of(lambda: sink.commit([good, sink.write(bad)])) in ("23505", "22P02")
+        assert (rows(connection), connection.in_transaction) == ([], False)
+        assert sink.commit([good]) == 100
+
+
+@pytest.mark.parametrize(("on_conflict", "kept"), [("ignore", "old"), ("replace", "new")])
+def test_conflicts(connection, on_conflict, kept):
+    connection.execute("INSERT INTO t VALUES (1, 'old')")
+    with connection.sink("t", on_conflict=on_conflict) as sink:
+        sink.commit([sink.write(pa.table({"k": [1, 2], "v": ["new", "new"]}))])
+    assert rows(connection) == [(1, kept), (2, "new")]
+
+
+def test_it_is_part_of_the_transaction(connection):
+    connection.execute("INSERT INTO t VALUES (1, 'old')")
+    for end, expected in ((connection.rollback, [(1, "old")]), (connection.commit, [(2, "none")])):
+        with connection.sink("t") as sink:
+            receipt = sink.write(keys(2))
+            connection.execute("BEGIN; DELETE FROM t")
+            sink.commit([receipt])
+        end()
+        assert rows(connection) == expected
+    connection.autocommit = False
+    with connection.sink("t") as sink:
+        sink.commit([sink.write(keys(3))])
+    connection.rollback()
+    assert rows(connection) == [(2, "none")]
+
+
+def test_a_block_that_forgets_the_commit_says_so(connection):
+    with pytest.raises(duckraft.ProgrammingError, match="not committed"), connection.sink("t") as sink:
+        receipt = sink.write(keys(1))
+    assert state_of(lambda: sink.write(keys(2))) == "55000"
+    assert state_of(lambda: sink.commit([receipt])) == "55000"
+    assert rows(connection) == []
+
+
+def test_it_is_committed_once_and_only_with_its_own_receipts(connection):
+    with connection.sink("t") as sink, connection.sink("t") as other:
+        own, foreign = sink.write(keys(1)), other.write(keys(2))
+        other.close()
+        for wrong in (foreign, "../" + own, "it's"):
+            assert state_of(lambda wrong=wrong: sink.commit([own, wrong])) == "55000"
+        assert state_of(lambda: sink.commit(own)) == "22023"
+        with pytest.raises(duckraft.InterfaceError, match="a copy"):
+            copy.copy(sink).commit([own])
+        assert sink.commit([own]) == 1
+        assert state_of(lambda: sink.commit([own])) == "55000"
+    assert rows(connection) == [(1, "none")]
+
+
+def test_mistakes_are_told_before_any_work(connection):
+    assert state_of(lambda: connection.sink("nowhere")) == "42P01"
+    assert state_of(lambda: connection.sink("t (k) VALUES (1); --")) == "42602"
+    assert state_of(lambda: connection.sink("t", on_conflict="merge")) == "22023"
+    with connection.sink("t") as sink:
+        assert state_of(lambda: sink.write(pa.table({"key": [1]}))) == "42703"
+        assert state_of(lambda: sink.write([(1, "one")])) == "22023"
+        assert sink.commit([]) == 0
