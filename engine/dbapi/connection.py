@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..database import Database
 from ..errors import (
@@ -25,6 +25,10 @@ from ..types import Parameters
 from .cursor import Cursor
 from .runner import Message, Runner
 from .sessions import AnyDatabase
+
+if TYPE_CHECKING:
+    from .partitions import Partitions
+    from .sink import OnConflict, Sink
 
 
 def connect(
@@ -160,6 +164,18 @@ class Connection:
         """Another connection to the same database, with a session of its own. Closing it closes nothing else."""
         self._check_open()
         return Connection(self._database, owns=False, autocommit=self._runner.autocommit)
+
+    def partitions(self, sql: str, parameters: Parameters = None) -> Partitions:
+        """The rows of a query as of now, in a part for each shard, for other processes to read. Raises errors.Error."""
+        from .partitions import Partitions  # Late, as the next: they need Arrow.
+
+        return Partitions(self, sql, parameters)
+
+    def sink(self, table: str, *, on_conflict: OnConflict = "error") -> Sink:
+        """A way into a table for the rows of many processes, all or none. Raises errors.Error."""
+        from .sink import Sink
+
+        return Sink(self, table, on_conflict)
 
     def close(self) -> None:
         """Undo what was not committed and close the session, with the database if it is this connection's own.
