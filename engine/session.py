@@ -91,6 +91,7 @@ class Session:
             database.gateway, lambda: database.plans, dispatch.run, AtPrimary(), ReadConsistency(), name
         )
         self.context.client = self.client
+        self.context.as_meant = self._as_meant
         self.is_counted = True
         """Whether the monitor hears of its statements."""
         self._translator: Translator | None = None
@@ -260,6 +261,12 @@ class Session:
             self._translator = Translator(self.context)
         return self._translator.translated(sql)
 
+    def _as_meant(self, sql: str) -> str:
+        """A text of the client's in DuckDB's SQL, and the same in every session. Raises errors.Error."""
+        translation = self.translation(sql)
+        sql = sql if translation is None else translation.text
+        return sql if (resolved := self.resolution(sql)) is None else resolved.text
+
     def _begin(self, sql: str, parameters: Parameters) -> Running:
         """A statement begins, which can be cancelled from now on, and is noted in the context's `execution`."""
         running = Running(self.context.connections.interrupt, self.context.statement_timeout_s)
@@ -279,9 +286,7 @@ class Session:
         from .planner.plan import Plan
         from .planner.tier import Tier
 
-        translation = self.translation(sql)
-        sql = sql if translation is None else translation.text
-        sql = sql if (resolved := self.resolution(sql)) is None else resolved.text
+        sql = self._as_meant(sql)
         self._set_aside()
         shard = queries.known_shard(self.context, sql, parameters)
         if shard is not None:
@@ -420,6 +425,8 @@ class Session:
                 from .running.files.reading_files import drop_copies
 
                 drop_copies(self.context)
+            while self.context.partitions:
+                self.context.partitions.popitem()[1].close()
             self.context.at_primary.close()
             if self.context.group_sessions is not None:
                 self.context.group_sessions.close()

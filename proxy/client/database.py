@@ -11,6 +11,7 @@ from duckraft.engine.errors import InterfaceError, OperationalError
 from duckraft.engine.forking import stays_here
 
 from .login import PASSWORD_NEEDED, log_in_anywhere
+from .reach import Reach
 from .session import RemoteSession
 from .target import Target
 from .wire import Wire
@@ -48,6 +49,10 @@ class RemoteDatabase:
             self._target = target
             self._sessions.add(session)
         return session
+
+    def reach(self) -> Reach:
+        """How other processes get sessions like those of this one."""
+        return Reach(self._target)
 
     def use_password(self, password: str) -> None:
         """Log in with this one from now on: it was changed."""
