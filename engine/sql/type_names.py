@@ -115,7 +115,7 @@ class _Parser:
                 return Type(name, tuple(self._list(self._type)))
             case "DECIMAL":
                 return Type(name, numbers=tuple(self._list(self._number)))
-        tokens = [] if self._takes(")") else self._list(self._token)
+        tokens = self._list(self._token)
         return Type(name, texts=tuple(text.replace("''", "'") for kind, text in tokens if kind == "string"))
 
     def _list(self, one: Callable[[], _One]) -> list[_One]:

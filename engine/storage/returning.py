@@ -27,7 +27,7 @@ _QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""
 _MOMENT = re.compile(
     rf"{_QUOTED}|\b(?:INTERVAL|DATE|TIME_NS|TIMESTAMPTZ_NS|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?)(?=[\[,)]|$)"
 )
-INEXACT = re.compile(r"\b(?:INTERVAL|DATE|TIME|TIMESTAMP|VARIANT)")
+INEXACT = re.compile(r"\b(?:INTERVAL|DATE|TIME|TIMESTAMP|UNION|VARIANT)")
 """Types of which Python has not all values."""
 
 
@@ -87,7 +87,8 @@ def run_returning(
         relation = duck.cast_columns(relation, types, sql)
     if isinstance(wants, Texts):
         return columns, duck.guarded(relation.fetchall, sql)
-    reader = duck.open_export(connection, relation, _BATCH_ROWS, sql, is_exact=wants is as_arrow)
+    is_exact = wants is as_arrow or getattr(wants, "is_exact", False)  # An `Always` says so.
+    reader = duck.open_export(connection, relation, _BATCH_ROWS, sql, is_exact=is_exact)
     table = duck.guarded(reader.read_all, sql)
     return columns, Kept(table).rows(has_mark=columns[-1].type == "UBIGINT")
 

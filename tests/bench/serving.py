@@ -16,7 +16,7 @@ _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """A server that runs. host, port: where it speaks PostgreSQL's protocol."""
+    """A server that runs. host, port: where it speaks PostgreSQL's protocol, or the one that was asked for."""
 
     process_id: int
     host: str
@@ -37,11 +37,11 @@ class Served:
 
 
 @contextmanager
-def served(database: Path, options: Sequence[str] = ()) -> Iterator[Served]:
+def served(database: Path, options: Sequence[str] = (), protocol: str = "postgres") -> Iterator[Served]:
     """Serve a database until the block ends. Raises RuntimeError if it does not start, or does not end well."""
     program = [sys.executable, "-m", "duckraft.shell", "serve", str(database)]
     process = subprocess.Popen(
-        [*program, "--postgres", "127.0.0.1:0", "--lines", "127.0.0.1:0", *options],
+        [*program, f"--{protocol}", "127.0.0.1:0", "--lines", "127.0.0.1:0", *options],
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
         text=True,
@@ -50,9 +50,9 @@ def served(database: Path, options: Sequence[str] = ()) -> Iterator[Served]:
     assert process.stdout is not None
     try:
         found = dict(process.stdout.readline().split(maxsplit=1) for _ in range(2))
-        if "postgres" not in found:
+        if protocol not in found:
             raise RuntimeError("duckraft serve does not listen")
-        host, _, port = found["postgres"].strip().rpartition(":")
+        host, _, port = found[protocol].strip().rpartition(":")
         yield Served(process.pid, host, int(port))
     finally:
         process.send_signal(signal.SIGTERM)

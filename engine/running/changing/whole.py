@@ -97,9 +97,13 @@ def kept_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
         starts[kept] = count
         count += kept.table.num_rows
     # A mark behind the columns has done its work.
-    whole = pa.concat_tables([kept.table.select(range(len(names))) for kept in starts]).rename_columns(names)
+    tables = [kept.table.select(range(len(names))).rename_columns(names) for kept in starts]
+    # Arrow takes no rows of views of strings, and only some of these may have them.
+    whole = pa.Table.from_batches(without_views(batch) for table in tables for batch in table.to_batches())
     places = [starts[row[0]] + row[1] for row in rows]
     if places == list(range(count)):
         return whole
-    # Arrow takes no rows of views of strings.
-    return pa.Table.from_batches(map(without_views, whole.to_batches())).take(pa.array(places))
+    try:
+        return whole.take(pa.array(places))
+    except pa.ArrowNotImplementedError:  # There are views inside other types.
+        return pa.concat_tables(whole.slice(place, 1) for place in places).combine_chunks()

@@ -12,11 +12,9 @@ from enum import IntEnum
 from duckraft.engine.errors import NotSupportedError
 
 from .serial import END, PRESENT, Reader, field, listed, pair, text, unsigned
-from .types import LISTS, STRUCTS, TAG, VARIANT, Id, LogicalType
+from .types import LISTS, STRUCTS, Id, LogicalType
 
 MAX_NESTING = 48
-_MAX_ARRAY_SIZE = 100_000
-_MAX_DIGITS = 38
 _CHAR = 24
 _TYPE_BYTES = 512
 """About what Python needs for a type."""
@@ -96,7 +94,7 @@ def read_type(reader: Reader, depth: int = 0) -> LogicalType:
     elif kind.id in _NEEDED:
         raise reader.error(f"a type {kind.id.name} has no field 101")
     reader.end("a type")
-    if not _is_sound(kind):
+    if not kind.is_sound:
         raise reader.error(f"there is no such {kind.id.name}")
     return kind
 
@@ -138,20 +136,3 @@ def _with_info(reader: Reader, kind: LogicalType, depth: int) -> LogicalType:
             reader.end("a reference system")
     reader.end(f"the details of {of}")
     return kind
-
-
-def _is_sound(kind: LogicalType) -> bool:
-    match kind.id:
-        case Id.DECIMAL:
-            return 1 <= kind.size <= _MAX_DIGITS and kind.scale <= kind.size
-        case Id.ARRAY:
-            return 1 <= kind.size <= _MAX_ARRAY_SIZE
-        case Id.MAP:
-            return kind.child.id is Id.STRUCT and len(kind.child.children) == 2
-        case Id.UNION:
-            return len(kind.children) > 1 and kind.child == TAG and not kind.names[0] and all(kind.names[1:])
-        case Id.VARIANT:
-            return (kind.names, kind.children) == (VARIANT.names, VARIANT.children)
-        case Id.ENUM:
-            return len(set(kind.labels)) == len(kind.labels)
-    return True

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
-from duckraft.engine.errors import NotSupportedError
+from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.sql.type_names import Type, parse_type
 from duckraft.engine.types import quote_identifier, quote_string
 
@@ -69,6 +69,8 @@ LISTS = frozenset({Id.LIST, Id.MAP})
 JSON = "JSON"
 """The alias that makes a VARCHAR JSON."""
 
+_MAX_ARRAY_SIZE = 100_000
+_MAX_DIGITS = 38
 _SPELLED_OUT = {Id.TIMESTAMPTZ: "TIMESTAMP WITH TIME ZONE", Id.TIMETZ: "TIME WITH TIME ZONE"}
 _BY_NAME = {_SPELLED_OUT.get(one, one.name): one for one in Id}
 
@@ -106,6 +108,28 @@ class LogicalType:
     def is_tuple(self) -> bool:
         """Whether it has members without names. Before DuckDB 2.0 that is a STRUCT."""
         return self.id is Id.TUPLE or (self.id is Id.STRUCT and "" in self.names)
+
+    @property
+    def is_sound(self) -> bool:
+        """Whether DuckDB could have made it of its parts."""
+        match self.id:
+            case Id.DECIMAL:
+                return 1 <= self.size <= _MAX_DIGITS and self.scale <= self.size
+            case Id.LIST:
+                return len(self.children) == 1
+            case Id.ARRAY:
+                return 1 <= self.size <= _MAX_ARRAY_SIZE
+            case Id.MAP:
+                return self.child.id is Id.STRUCT and len(self.child.children) == 2
+            case Id.UNION:
+                return (
+                    len(self.children) > 1 and self.child == TAG and not self.names[0] and all(self.names[1:])
+                )
+            case Id.VARIANT:
+                return (self.names, self.children) == (VARIANT.names, VARIANT.children)
+            case Id.ENUM:
+                return len(set(self.labels)) == len(self.labels)
+        return True
 
     @property
     def sql(self) -> str:
@@ -166,8 +190,12 @@ VARIANT = replace(
 
 
 def logical_type(name: str) -> LogicalType:
-    """The type that DuckDB calls so. Raises NotSupportedError for one that Quack is not spoken in here."""
-    return _of(parse_type(name))
+    """The type that DuckDB calls so. Raises NotSupportedError if it is not known here, ProgrammingError if it is none."""
+    found = _of(parse_type(name))
+    for kind in found.walk():
+        if not kind.is_sound:
+            raise ProgrammingError(f"there is no such {kind.id.name}", sqlstate="42601")
+    return found
 
 
 def _of(parsed: Type) -> LogicalType:
@@ -190,9 +218,9 @@ def _of(parsed: Type) -> LogicalType:
         case Id.GEOMETRY:
             return LogicalType(kind, crs="".join(parsed.texts))
         case Id.ARRAY:
-            return LogicalType(kind, parts, size=parsed.numbers[0])
+            return LogicalType(kind, parts, size=sum(parsed.numbers))
         case Id.MAP:
-            return LogicalType(kind, (_struct(key=parts[0], value=parts[1]),))
+            return LogicalType(kind, (LogicalType(Id.STRUCT, parts, ("key", "value")),))
         case Id.TUPLE:
             return LogicalType(kind, parts, ("",) * len(parts))
         case Id.UNION:

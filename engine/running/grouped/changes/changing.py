@@ -25,8 +25,10 @@ from ....sql.change import parse_change
 from ....sql.fingerprint import number_parameters
 from ....sql.lexer import significant
 from ....sql.parameters import parameters_in
+from ....storage.returning import Kept
 from ....types import Parameters, Row
 from ...changing.unsteady import unsteady_call
+from ...changing.whole import exactly
 from ...context import Context
 from ..connections.sessions import GroupSessions
 from ..transactions.moments import enter
@@ -49,7 +51,9 @@ class Done:
             result.close()
             return
         if result.columns:
-            found = result.fetchall()
+            found = (
+                Kept(result.fetch_arrow_table()).rows(False) if result.comes_as_arrow else result.fetchall()
+            )
             self.rows = (self.rows or []) + found
             self.count += len(found)
         else:
@@ -59,7 +63,7 @@ class Done:
     def result(self, tag: str) -> Result:
         """That of the statement."""
         columns = () if self.last is None else self.last.columns
-        return Result(columns, f"{tag} {self.count}", rows=self.rows or (), rowcount=self.count)
+        return exactly(Result(columns, f"{tag} {self.count}", rows=self.rows or (), rowcount=self.count))
 
 
 def change_rows(
@@ -87,7 +91,7 @@ def change_rows(
             return
         for group in groups:
             begin(context, sessions, group)
-            done.add(sessions.execute(group, sql, parameters))
+            done.add(sessions.execute(group, sql, parameters, arrow=context.wants_of_groups))
         if done.count:
             move_strays(context, sessions, target, groups, partial(begin, context, sessions))
 
@@ -168,11 +172,12 @@ def change_in(
     """Run a change as it stands in some groups, one after the other. Raises errors.Error."""
     transaction = context.connections.transactions.current
     if len(groups) == 1 and transaction is not None and transaction.implicit:
-        done.add(sessions.execute(groups[0], sql, parameters))  # It is a transaction there, too.
+        # It is a transaction there, too.
+        done.add(sessions.execute(groups[0], sql, parameters, arrow=context.wants_of_groups))
         return
     for group in groups:
         begin(context, sessions, group)
-        done.add(sessions.execute(group, sql, parameters))
+        done.add(sessions.execute(group, sql, parameters, arrow=context.wants_of_groups))
 
 
 def begin(context: Context, sessions: GroupSessions, group: str) -> None:

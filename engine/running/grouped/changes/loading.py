@@ -127,7 +127,8 @@ def load(
         begin(group)
 
     def insert(group: str) -> Result:
-        return sessions.execute(group, job.insert, parameters_in(job.tail, job.parameters))
+        given = parameters_in(job.tail, job.parameters)
+        return sessions.execute(group, job.insert, given, arrow=context.wants_of_groups)
 
     return [*map(insert, groups)] if sending.count < _MANY_ROWS else at_once(insert, groups)
 

@@ -106,7 +106,8 @@ def merge(
     if done.last is None or any(clause.match is Match.BY_SOURCE for clause in parts.clauses):
         for group in sorted(set(table.groups) - reached):
             begun(group)
-            done.add(sessions.execute(group, job.without_rows, parameters_in(job.tail, parameters)))
+            given = parameters_in(job.tail, parameters)
+            done.add(sessions.execute(group, job.without_rows, given, arrow=context.wants_of_groups))
     return done.result("MERGE")
 
 

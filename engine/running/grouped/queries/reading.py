@@ -221,7 +221,7 @@ def _run_in(
     """Have one group run the user's own text."""
 
     def run(by: GroupSessions) -> Result:
-        return passed_on(by.execute(group, sql, parameters, is_harmless=True))
+        return passed_on(by.execute(group, sql, parameters, arrow=context.wants_of_groups, is_harmless=True))
 
     if moments.has_entered(context, sessions, [group]):
         return run(sessions)
@@ -256,4 +256,9 @@ def passed_on(result: Result) -> Result:
     """A result from a group, as one of this session."""
     if not result.columns:
         return Result((), result.tag, rowcount=result.rowcount)
-    return Result(result.columns, result.tag, rowcount=result.rowcount, source=result, on_close=result.close)
+    own = partial(Result, result.columns, result.tag, rowcount=result.rowcount, on_close=result.close)
+    if not result.comes_as_arrow:
+        return own(source=result)
+    from ....results.arrow import ArrowRows  # Late: it needs Arrow.
+
+    return own(arrow=ArrowRows(result.fetch_record_batch().schema, result.batches(), waits=True))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import duckdb
 import pytest
 
-from duckraft.engine.errors import NotSupportedError
+from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.proxy.quack.wire import known_to, logical_type
 from tests.proxy.quack.wire.ways import ODD_VALUES
 
@@ -27,6 +27,14 @@ def test_a_collation_makes_no_other_type() -> None:
 @pytest.mark.parametrize("name", ["AGGREGATE_STATE", "TYPE", "STRUCT(a INET)[]"])
 def test_a_type_that_is_not_known_is_refused(name: str) -> None:
     with pytest.raises(NotSupportedError, match="cannot be sent by Quack"):
+        logical_type(name)
+
+
+@pytest.mark.parametrize(
+    "name", ["MAP", "MAP(INT)", "STRUCT(a LIST)", "ARRAY", "INT[0]", "DECIMAL(99)", "UNION"]
+)
+def test_a_name_that_a_client_has_made_up_is_refused(name: str) -> None:
+    with pytest.raises(ProgrammingError, match="there is no such"):
         logical_type(name)
 
 

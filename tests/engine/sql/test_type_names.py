@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.proxy.lines.types import Type, parse_type
+from duckraft.engine.sql.type_names import Type, parse_type
 
 INTEGER, VARCHAR = Type("INTEGER"), Type("VARCHAR")
 
@@ -21,7 +21,7 @@ INTEGER, VARCHAR = Type("INTEGER"), Type("VARCHAR")
         ("timestamptz", Type("TIMESTAMP WITH TIME ZONE")),
         ('"NULL"', Type("NULL")),
         ('"NULL"[]', Type("LIST", (Type("NULL"),))),
-        ("ENUM('sad', 'it''s, (ok]')", Type("ENUM")),
+        ("ENUM('sad', 'it''s, (ok]')", Type("ENUM", texts=("sad", "it's, (ok]"))),
         ("INTEGER[]", Type("LIST", (INTEGER,))),
         ("INTEGER[3][]", Type("LIST", (Type("ARRAY", (INTEGER,), numbers=(3,)),))),
         ("MAP(VARCHAR, INTEGER[])", Type("MAP", (VARCHAR, Type("LIST", (INTEGER,))))),
@@ -32,7 +32,7 @@ INTEGER, VARCHAR = Type("INTEGER"), Type("VARCHAR")
             Type("STRUCT", (INTEGER, Type("LIST", (VARCHAR,))), ("a", 'b "c, (')),
         ),
         ("STRUCT", Type("STRUCT")),
-        ("GEOMETRY('OGC:CRS84')", Type("GEOMETRY")),
+        ("GEOMETRY('OGC:CRS84')", Type("GEOMETRY", texts=("OGC:CRS84",))),
         ("SOMETHING NEW", Type("SOMETHING NEW")),
     ],
 )

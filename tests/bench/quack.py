@@ -1,0 +1,84 @@
+"""Quack: a real DuckDB 1.5.5 reads and inserts rows, at `duckraft serve` and at DuckDB's own server, in turns.
+
+Both servers have a file on the same disk, and a process of their own. DUCKRAFT_QUACK_PYTHON names the client's Python.
+"""
+
+from __future__ import annotations
+
+import socket
+import statistics
+import tempfile
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+import click
+
+from duckraft.engine.database import Database
+from tests.clients.quack_client import RealDuckDB
+
+from .measure import take_turns
+from .serving import served
+
+_COLUMNS = "(id BIGINT, amount DOUBLE, name VARCHAR)"
+_ROWS = "SELECT i AS id, i * 1.25::DOUBLE AS amount, 'value ' || i AS name FROM range({}) AS numbers(i)"
+_SUMS = "SELECT count(*), sum(id), sum(amount), sum(strlen(name)) FROM {}"
+_READS = {
+    "read and summed": _SUMS,
+    "read into a table": "CREATE OR REPLACE TABLE here AS FROM {}",
+}
+_TOKEN = "bench"
+_READ_RATIO = 1.5
+
+
+def run(shards: int, rows: int, runs: int) -> bool:
+    """Print the times. Returns whether all rows were right, and reading was as fast as it should be."""
+    with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:
+        client = stack.enter_context(RealDuckDB())
+        client.attach(_ours(stack, Path(folder) / "sharded", shards, rows), _TOKEN, name="duckraft")
+        client.attach(_theirs(stack, Path(folder) / "plain.duckdb", rows), _TOKEN, name="duckdb")
+        client(f"CREATE TABLE own AS {_ROWS.format(rows)}")
+        click.echo(f"{rows:,} rows of {_COLUMNS}; duckraft has {shards} shards; medians of {runs} runs")
+        ratios = [_compare(client, what, sql.format("{}.wide"), runs) for what, sql in _READS.items()]
+        _compare(client, "inserted", "INSERT INTO {}.filled FROM own", 1)
+        sums = {
+            tuple(client(_SUMS.format(table)))
+            for table in ("own", "duckraft.wide", "duckraft.filled", "duckdb.wide", "duckdb.filled")
+        }
+    click.echo("all rows are right" if len(sums) == 1 else f"the rows differ: {sums}")
+    return len(sums) == 1 and max(ratios) <= _READ_RATIO
+
+
+def _ours(stack: ExitStack, path: Path, shards: int, rows: int) -> int:
+    with Database.open(path, shards=shards) as database:
+        session = database.session()
+        for table in ("wide", "filled"):
+            session.execute(f"CREATE TABLE {table} {_COLUMNS} SHARD BY HASH (id)")
+        session.execute(f"INSERT INTO wide {_ROWS.format(rows)}")
+    return stack.enter_context(served(path, protocol="quack")).port
+
+
+def _theirs(stack: ExitStack, path: Path, rows: int) -> int:
+    server = stack.enter_context(RealDuckDB(path))
+    for table in ("wide", "filled"):
+        server(f"CREATE TABLE {table} {_COLUMNS}")
+    server(f"INSERT INTO wide {_ROWS.format(rows)}")
+    server("CHECKPOINT")
+    port = _free_port()
+    server(f"CALL quack_serve('quack:127.0.0.1:{port}', token => '{_TOKEN}')")
+    return port
+
+
+def _free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return listener.getsockname()[1]
+
+
+def _compare(client: RealDuckDB, what: str, sql: str, runs: int) -> float:
+    """Time a statement for both servers; how many times as long duckraft takes."""
+    times = take_turns({name: partial(client, sql.format(name)) for name in ("duckraft", "duckdb")}, runs)
+    ours, theirs = map(statistics.median, times.values())
+    click.echo(
+        f"{what:<18} duckraft {ours * 1000:7.0f} ms   DuckDB {theirs * 1000:7.0f} ms   {ours / theirs:5.2f} ×"
+    )
+    return ours / theirs
