@@ -190,7 +190,7 @@ VARIANT = replace(
 
 
 def logical_type(name: str) -> LogicalType:
-    """The type that DuckDB calls so. Raises NotSupportedError if it is not known here, ProgrammingError if it is none."""
+    """The type that DuckDB calls so. Raises NotSupportedError if it is not known here, else ProgrammingError."""
     found = _of(parse_type(name))
     for kind in found.walk():
         if not kind.is_sound:

@@ -30,6 +30,7 @@ from ....types import Parameters, Row
 from ...changing.unsteady import unsteady_call
 from ...changing.whole import exactly
 from ...context import Context
+from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions
 from ..transactions.moments import enter
 from .answering import MARK, bring, drop, stand_alone, tables_taken_out, taken_out
@@ -91,7 +92,7 @@ def change_rows(
             return
         for group in groups:
             begin(context, sessions, group)
-            done.add(sessions.execute(group, sql, parameters, arrow=context.wants_of_groups))
+            done.add(sessions.execute(group, sql, parameters, arrow=arrow_wanted(context)))
         if done.count:
             move_strays(context, sessions, target, groups, partial(begin, context, sessions))
 
@@ -173,11 +174,11 @@ def change_in(
     transaction = context.connections.transactions.current
     if len(groups) == 1 and transaction is not None and transaction.implicit:
         # It is a transaction there, too.
-        done.add(sessions.execute(groups[0], sql, parameters, arrow=context.wants_of_groups))
+        done.add(sessions.execute(groups[0], sql, parameters, arrow=arrow_wanted(context)))
         return
     for group in groups:
         begin(context, sessions, group)
-        done.add(sessions.execute(group, sql, parameters, arrow=context.wants_of_groups))
+        done.add(sessions.execute(group, sql, parameters, arrow=arrow_wanted(context)))
 
 
 def begin(context: Context, sessions: GroupSessions, group: str) -> None:

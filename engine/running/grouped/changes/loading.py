@@ -31,6 +31,7 @@ from ...changing.job import SHARD, no_shard
 from ...changing.staged import must_be_staged
 from ...context import Context
 from ...reading.channel import Channel
+from ..connections.answers import arrow_wanted
 from ..connections.at_once import at_once
 from ..connections.sessions import GroupSessions
 
@@ -128,7 +129,7 @@ def load(
 
     def insert(group: str) -> Result:
         given = parameters_in(job.tail, job.parameters)
-        return sessions.execute(group, job.insert, given, arrow=context.wants_of_groups)
+        return sessions.execute(group, job.insert, given, arrow=arrow_wanted(context))
 
     return [*map(insert, groups)] if sending.count < _MANY_ROWS else at_once(insert, groups)
 

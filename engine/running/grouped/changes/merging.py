@@ -23,6 +23,7 @@ from ....storage.rows import HANDED_IN
 from ....types import Column, Parameters, quote_identifier
 from ...changing.job import SHARD
 from ...context import Context
+from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions
 from .changing import Done, begin
 from .loading import GroupLoad, load
@@ -107,7 +108,7 @@ def merge(
         for group in sorted(set(table.groups) - reached):
             begun(group)
             given = parameters_in(job.tail, parameters)
-            done.add(sessions.execute(group, job.without_rows, given, arrow=context.wants_of_groups))
+            done.add(sessions.execute(group, job.without_rows, given, arrow=arrow_wanted(context)))
     return done.result("MERGE")
 
 

@@ -29,6 +29,7 @@ from ...explaining import check_binds
 from ...holding import is_refusal
 from ...reading import streamed
 from ..connections import replicas
+from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions, is_loss
 from ..transactions import moments
 from ..transactions.beside import read_beside
@@ -221,7 +222,7 @@ def _run_in(
     """Have one group run the user's own text."""
 
     def run(by: GroupSessions) -> Result:
-        return passed_on(by.execute(group, sql, parameters, arrow=context.wants_of_groups, is_harmless=True))
+        return passed_on(by.execute(group, sql, parameters, arrow=arrow_wanted(context), is_harmless=True))
 
     if moments.has_entered(context, sessions, [group]):
         return run(sessions)
