@@ -22,6 +22,7 @@ from duckraft.engine.errors import (
     QueryCanceledError,
 )
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import WantsArrow, always, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS
@@ -455,6 +456,8 @@ class LinesConnection(Connection[Message]):
 
 def wishes_of(request: requests.Statements) -> WantsArrow | None:
     """How the rows of a request are to leave its session."""
+    if request.casts:
+        return lossless
     if request.arrow:
         return exactly if request.arrow == requests.LOSSLESS else always
     return texts if request.exact else None

@@ -41,6 +41,7 @@ class Statements:
 
     exact: whether moments and intervals come as the texts that DuckDB prints. arrow: PLAIN or LOSSLESS if rows
     are to come as Arrow. exchange: which rows of other nodes it reads, or how its own are offered to them.
+    casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/results/lossless.py`.
     """
 
     id: Id
@@ -50,6 +51,7 @@ class Statements:
     exact: bool = False
     arrow: str = ""
     exchange: dict[str, Any] | None = None
+    casts: bool = False
 
 
 @dataclass(frozen=True, slots=True)

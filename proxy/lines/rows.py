@@ -17,10 +17,10 @@ from typing import Any
 from uuid import UUID
 
 from duckraft.engine.errors import DataError, ProgrammingError
+from duckraft.engine.sql.type_names import Type, parse_type
 from duckraft.engine.types import Column, Row
 
 from . import values
-from .types import Type, parse_type
 
 Convert = Callable[[Any], Any]
 """Makes of a value that is not NULL another one."""

@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any
 from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.groups import Offer
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
@@ -52,6 +53,8 @@ _SERVICE, _WITHOUT_ROWS = "session-with-rows", "session"
 """The second is what nodes of earlier versions know and ask for."""
 _EXCHANGES = b'{"exchange": '
 """How that of a statement begins which offers its rows to other nodes, or reads theirs."""
+_CASTS = b'{"casts": true, '
+"""How that of one begins whose rows are to come as `engine/results/lossless.py` says."""
 _STARTED_S = 10.0
 """How long a client of another node waits for this node's server, which may be about to start."""
 _LINE_BYTES_MAX = 256 << 20
@@ -198,6 +201,8 @@ class NodeSession(RemoteSession):
     def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
         if self._exchange is not None:
             return {"exchange": self._exchange}
+        if arrow is lossless:
+            return {"casts": True, "arrow": True}
         if isinstance(arrow, Always) and arrow.is_exact:
             return {"arrow": True}  # As nodes of earlier versions know it, too.
         return super()._wishes(arrow)
@@ -291,6 +296,8 @@ class NodeConnection(LinesConnection):
 def _read_line(line: bytes) -> requests.Request | None:
     """A line from another node."""
     request = requests.read_line(line)
-    if isinstance(request, requests.Statements) and line.startswith(_EXCHANGES):
+    if not isinstance(request, requests.Statements):
+        return request
+    if line.startswith(_EXCHANGES):
         return replace(request, exchange=json.loads(line)["exchange"])
-    return request
+    return replace(request, casts=True) if line.startswith(_CASTS) else request

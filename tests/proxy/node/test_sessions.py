@@ -13,6 +13,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import exactly
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
@@ -103,6 +104,12 @@ def test_rows_come_as_arrow_with_every_type_as_it_was(serving_pair: Pair) -> Non
         assert session.execute("SELECT 1").fetchall() == [(1,)]
         with pytest.raises(Error, match="seven"):
             session.execute("SELECT error('seven') FROM range(3)", arrow=exactly).fetch_arrow_table()
+
+
+def test_rows_for_a_client_that_is_no_duckdb_come_with_its_casts(serving_pair: Pair) -> None:
+    with serving_pair.here.open(2, BOB, 10) as session:
+        table = session.execute("SELECT INTERVAL 3000000 HOURS AS span", arrow=lossless).fetch_arrow_table()
+    assert table.to_pylist() == [{"span": "3000000:00:00"}]
 
 
 def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
