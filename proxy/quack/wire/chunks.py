@@ -1,6 +1,7 @@
 """Chunks, the unit in which rows travel: {100: how many rows, 101: the types, 102: a vector for each}.
 
-Promises: no chunk that is written or taken has more than `CHUNK_ROWS` rows, of which a client would crash, or none.
+Promises: no chunk that is written has more than `CHUNK_ROWS` rows, of which a client would crash, or none. One that
+is taken may have more, as those of ADBC's driver do, if its message has a byte for each.
 Leaves to others: the vectors (`writing.py`, `reading.py`); whether the types are those that a statement expects.
 """
 
@@ -95,8 +96,8 @@ class ChunkReader:
         reader = self._reader
         start = reader.at
         rows = reader.expect(100, "a chunk").unsigned()
-        if not 0 < rows <= CHUNK_ROWS:
-            raise reader.error(f"a chunk has {rows} rows, not 1 to {CHUNK_ROWS}")
+        if not 0 < rows <= max(CHUNK_ROWS, reader.left):
+            raise reader.error(f"a chunk has {rows} rows in {reader.left} bytes")
         reader.expect(101, "a chunk")
         if not (self._told and reader.takes(self._told)):
             self._read_types()

@@ -2,7 +2,7 @@
 
 DuckDB keeps for each row a list of nodes, each with its type and the place of its bytes; a list of the children of
 all objects and arrays; and a list of keys. Parquet has one tree of bytes, and the keys beside it.
-Promises: no value changes. But Parquet has fewer types: an unsigned integer becomes a BIGINT or less, a decimal may have
+Promises: no value changes. But Parquet has fewer types: an unsigned integer becomes a signed one, a decimal may have
 another precision, and the keys of an object may change places. Other types are refused, as by DuckDB's Arrow.
 """
 

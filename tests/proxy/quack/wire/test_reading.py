@@ -140,6 +140,10 @@ def test_what_no_duckdb_sends_is_refused(kind: str, rows: int, vector: str, said
     assert raised.value.sqlstate == "08P01"
 
 
+def test_a_chunk_may_have_more_rows_than_duckdb_sends_if_it_has_bytes_for_them() -> None:
+    assert read(chunk("INTEGER", 5000, fixed("i", *range(5000)))).batch[0].to_pylist() == list(range(5000))
+
+
 LONG = b"x" * 300_000
 
 
