@@ -27,9 +27,10 @@ from .planner.costs import Step, StepState
 from .results.opening import Always, WantsArrow
 from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
-from .running import dispatch
+from .running import borrowing, dispatch
+from .running.changing import temporary
 from .running.changing.handing_in import handed_in
-from .running.configuring import invalidation, on_commit, paths, profiling
+from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
@@ -233,11 +234,36 @@ class Session:
             and (only_names or _ASKS.search(sql, 0, _ASKS_WITHIN) is None)
         ):
             return None
+        return self._resolving().resolved(sql, only_names=only_names)
+
+    def _resolving(self) -> Resolver:
         if self._resolver is None:
             from .resolving.resolver import Resolver  # Late: most sessions set no path.
 
-            self._resolver = Resolver(context, self._before_asking)
-        return self._resolver.resolved(sql, only_names=only_names)
+            self._resolver = Resolver(self.context, self._before_asking)
+        return self._resolver
+
+    def undefined(self, names: Sequence[str]) -> list[str]:
+        """Those of some names that the client may give to its frames: no table or view has them. Raises errors.Error.
+
+        None after `SET python_enable_replacements = false`, and in a transaction that has failed.
+        """
+        is_off = self.context.kept.get(kept.REPLACEMENTS) == kept.Value("false", "BOOLEAN")
+        if is_off or self.transaction_state == "failed":
+            return []
+        self._set_aside()
+        temporary.keep_up(self.context)
+        return self._resolving().undefined(names)
+
+    def borrow(self, name: str, frame: object) -> None:
+        """Have a name mean a frame of this process, as a temporary view, until `give_back`. Raises errors.Error."""
+        self._set_aside()
+        borrowing.borrow(self.context, name, frame)
+
+    def give_back(self, name: str) -> None:
+        """Let go of a frame. Rows that are still to come of it are put aside first. Raises errors.Error."""
+        self._set_aside()
+        borrowing.give_back(self.context, name)
 
     def use(self, path: SearchPath | None) -> None:
         """Have names mean what a path says, whether its schemas are there or not. Raises errors.Error."""

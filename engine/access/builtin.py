@@ -64,7 +64,7 @@ LOCAL_SETTINGS = _names(
     """
     timezone calendar default_null_order null_order default_order integer_division
     scalar_subquery_error_on_multiple_rows     ieee_floating_point_ops old_implicit_casting order_by_non_integer_literal
-    enable_progress_bar
+    enable_progress_bar python_enable_replacements
     enable_progress_bar_print progress_bar_time explain_output
     pivot_limit pivot_filter_threshold nested_loop_join_threshold merge_join_threshold
     ordered_aggregate_threshold partitioned_write_flush_threshold dynamic_or_filter_threshold perfect_ht_threshold

@@ -9,12 +9,15 @@ from typing import TYPE_CHECKING, Any
 from ..errors import (
     ProgrammingError,
 )
+from ..results import frames
 from ..results.result import Result
-from ..results.row_source import ARROW_BATCH_ROWS
+from ..results.row_source import ARROW_BATCH_ROWS, BATCH_ROWS
 from ..types import Row
 
 if TYPE_CHECKING:
     import pyarrow as pa
+
+_DUCKDB_BATCH_ROWS = 131_072
 
 
 class Fetching(ABC):
@@ -70,12 +73,62 @@ class Fetching(ABC):
     def fetch_record_batch(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> pa.RecordBatchReader:
         """The rows that are left, as a stream of Arrow batches, in bounded memory.
 
-        A query of which no row was read is run again for it, so that its rows leave DuckDB as Arrow. What follows on
-        the same cursor ends the stream. Raises errors.Error, and so does reading.
+        What follows on the same cursor ends the stream. Raises errors.Error, and so does reading.
         """
         with self._lock:
             return self._rest(as_arrow=True).fetch_record_batch(rows_per_batch)
 
-    def fetchdf(self) -> Any:
-        """All rows that are left, as a DataFrame of pandas, which must be installed."""
-        return self.fetch_arrow_table().to_pandas()
+    def to_arrow_table(self, batch_size: int = _DUCKDB_BATCH_ROWS) -> pa.Table:
+        """As `fetch_arrow_table`, in chunks of at most so many rows."""
+        with self._lock:
+            return self._rest(as_arrow=True).fetch_arrow_table(batch_size)
+
+    def to_arrow_reader(self, batch_size: int = _DUCKDB_BATCH_ROWS) -> pa.RecordBatchReader:
+        """As `fetch_record_batch`."""
+        return self.fetch_record_batch(batch_size)
+
+    arrow = fetch_arrow_reader = to_arrow_reader
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """The rows that are left, for whatever reads Arrow's PyCapsule interface."""
+        return self.fetch_record_batch().__arrow_c_stream__(requested_schema)
+
+    def df(self, *, date_as_object: bool = False) -> Any:
+        """All rows that are left as a DataFrame of pandas, with the dtypes of DuckDB's own client."""
+        with self._lock:
+            return frames.to_pandas(self._rest(as_arrow=False), date_as_object=date_as_object)
+
+    fetch_df = df
+
+    def fetch_df_chunk(self, vectors_per_chunk: int = 1, *, date_as_object: bool = False) -> Any:
+        """As `df`, for the next so many times 2,048 rows; without rows at the end."""
+        if not isinstance(vectors_per_chunk, int) or vectors_per_chunk < 0:
+            raise ProgrammingError(f"{vectors_per_chunk!r} is no number of vectors", sqlstate="22023")
+        with self._lock:
+            count = vectors_per_chunk * BATCH_ROWS
+            return frames.to_pandas(self._rows(), date_as_object=date_as_object, count=count)
+
+    def fetchdf(self, *, date_as_object: bool = True) -> Any:
+        """All rows that are left as a DataFrame of pandas, with the dtypes that pyarrow gives: decimals stay exact."""
+        frames.needed("pandas")
+        return self.fetch_arrow_table().to_pandas(date_as_object=date_as_object)
+
+    def fetchnumpy(self) -> dict[str, Any]:
+        """All rows that are left as an array of NumPy for each column, masked where it has NULL."""
+        with self._lock:
+            return frames.to_numpy(self._rest(as_arrow=False))
+
+    def torch(self) -> dict[str, Any]:
+        """All rows that are left as a tensor of PyTorch for each column."""
+        from_numpy = frames.needed("torch").from_numpy
+        return {name: from_numpy(array) for name, array in self.fetchnumpy().items()}
+
+    def pl(self, batch_size: int = _DUCKDB_BATCH_ROWS, *, lazy: bool = False) -> Any:
+        """All rows that are left as a DataFrame of polars. lazy: as a LazyFrame over these rows."""
+        with self._lock:
+            frame = frames.to_polars(self._rest(as_arrow=True), batch_size)
+        return frame.lazy() if lazy else frame
+
+    def fetch_polars(self) -> Any:
+        """As `pl`, by the name that ADBC has for it."""
+        return self.pl()

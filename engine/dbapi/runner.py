@@ -7,8 +7,9 @@ several statements, the rows of the last that has any. Leaves to others: what is
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
+from typing import Any
 
 from ..errors import (
     Error,
@@ -16,12 +17,15 @@ from ..errors import (
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
 from ..many_rows import run_many
+from ..results.opening import always
 from ..results.result import Result
 from ..results.row_source import BATCH_ROWS
 from ..sql.classify import StatementKind, classify
 from ..sql.split import several_statements
 from ..types import Parameters
+from .lending import Frames, Lender, no_frame
 from .sessions import AnySession
+from .variables import is_frame, is_relation
 
 _READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
 _CHANGES = frozenset(
@@ -41,6 +45,10 @@ _DEFINITIONS = frozenset(
 
 Message = tuple[type[Warning], Warning]
 """As PEP 249 has it in `messages`."""
+Inline = Callable[[str, Parameters, dict[str, Any]], tuple[str, Parameters, dict[str, Any]]]
+"""Writes the relations that a statement names into it: its text, its parameters, and the frames that it reads then."""
+
+_FILLING = "rows_to_insert"
 
 
 class Runner:
@@ -53,45 +61,103 @@ class Runner:
         """Held for each call but `cancel` and `close`."""
         self.begun = False
         """Whether the open transaction was begun by itself, and has changed nothing so far."""
+        self.inline: Inline | None = None
+        self._lender = Lender(session)
 
     def transact(self, sql: str, messages: list[Message]) -> None:
         """Run a statement about transactions, and keep what it has to tell."""
         messages.clear()
+        self._lender.take_back()
         self.session.execute(sql)
         messages += _messages(self.session)
 
-    def run(self, sql: str, parameters: Parameters, messages: list[Message]) -> Result:
-        """Run the statements of a text: the result of the last query. What they tell is added to `messages`."""
+    def capture(self, sql: str) -> dict[str, Any]:
+        """The caller's frames and relations that a statement names, and registered relations. Raises errors.Error."""
+        with self.lock:
+            return self._lender.capture(sql)
+
+    def register(self, name: str, frame: object) -> None:
+        """Have a name mean a frame or a relation in all statements from now on. Raises errors.Error."""
+        with self.lock:
+            self._lender.register(_checked(name), frame)
+
+    def unregister(self, name: str) -> None:
+        """Undo that, if it was done. Raises errors.Error."""
+        with self.lock:
+            self._lender.unregister(_checked(name))
+
+    def append(self, table: str, frame: object, *, by_name: bool = False) -> int:
+        """Insert the rows of a frame into a table, whose name is SQL: how many. Raises errors.Error."""
+        return self.fill(f"INSERT INTO {table}{' BY NAME' if by_name else ''}", frame)
+
+    def fill(self, head: str, frame: object) -> int:
+        """Run a statement that ends with a query of the rows of a frame: how many. Raises errors.Error."""
+        if not (is_frame(frame) or is_relation(frame)):
+            raise no_frame(frame)
+        return self.run(f"{head} FROM {_FILLING}", None, [], {_FILLING: frame}).rowcount
+
+    def run(
+        self,
+        sql: str,
+        parameters: Parameters,
+        messages: list[Message],
+        frames: Frames | None = None,
+        arrow: bool = False,
+    ) -> Result:
+        """Run the statements of a text: the result of the last query. What they tell is added to `messages`.
+
+        frames: what its names mean, in place of the caller's variables. arrow: all rows will be taken as Arrow.
+        """
         sql, parameters = _checked(sql), _given(parameters)
         with self.lock:
             several = several_statements(sql)
             if not several:
-                return self._run_one(sql, 0, parameters, messages)
+                return self._run_one(sql, 0, parameters, messages, frames, arrow)
             with_rows: Result | None = None
             for statement in several[:-1]:
-                result = self._run_one(statement.text, statement.start, None, messages)
+                result = self._run_one(statement.text, statement.start, None, messages, frames)
                 if result.columns:
                     _read_out(with_rows)
                     with_rows = result
                     result.keep(BATCH_ROWS)
                     result.check()
-            last = self._run_one(several[-1].text, several[-1].start, parameters, messages)
+            last = self._run_one(several[-1].text, several[-1].start, parameters, messages, frames, arrow)
             if with_rows is not None and not last.columns:
                 return with_rows
             _read_out(with_rows)
             return last
 
-    def _run_one(self, sql: str, offset: int, parameters: Parameters, messages: list[Message]) -> Result:
+    def _run_one(
+        self,
+        sql: str,
+        offset: int,
+        parameters: Parameters,
+        messages: list[Message],
+        frames: Frames | None,
+        arrow: bool = False,
+    ) -> Result:
         """Run a statement, in a transaction if one is due. offset: where it stands in the user's text."""
-        self._before(sql)
         try:
-            result = self.session.execute(sql, parameters)
+            sql, parameters = self._prepared(sql, parameters, frames)
+            result = self.session.execute(sql, parameters, arrow=always if arrow else None)
         except Error as error:
             if error.position is not None:
                 error.position += offset
             raise
         messages += _messages(self.session)
+        if not result.streaming:
+            self._lender.take_back()  # At once: a copy takes memory.
         return result
+
+    def _prepared(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:
+        """Give a statement its transaction and its frames: the text and the parameters with which it runs."""
+        self._lender.take_back()
+        if frames is None:
+            frames = self._lender.capture(sql)
+        if frames and self.inline is not None:
+            sql, parameters, frames = self.inline(sql, parameters, dict(frames))
+        self._before(sql)
+        return self._lender.lend(sql, frames) if frames else sql, parameters
 
     def run_many(self, sql: str, seq_of_parameters: Iterable[Parameters], messages: list[Message]) -> Result:
         """Run a statement for each set of parameters, in a transaction. The result tells how many rows were changed."""
@@ -99,7 +165,7 @@ class Runner:
             raise _no_parameters(seq_of_parameters)
         sql, sets = _checked(sql), [_given(parameters) for parameters in seq_of_parameters]
         with self.lock:
-            self._before(sql)
+            sql, _ = self._prepared(sql, None, None)
             is_atomic = self.session.in_transaction or classify(sql).kind not in _CHANGES
             count = run_many(self.session, sql, sets, is_atomic=is_atomic)
             messages += _messages(self.session)

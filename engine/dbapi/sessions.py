@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Protocol
 
 from ..errors import (
     Notice,
 )
+from ..results.opening import WantsArrow
 from ..results.result import Result
 from ..types import Parameters
+
+if TYPE_CHECKING:
+    import pyarrow as pa
 
 
 class AnySession(Protocol):
@@ -19,8 +24,24 @@ class AnySession(Protocol):
         """Whether BEGIN was executed and no end of the transaction since."""
         ...
 
-    def execute(self, sql: str, parameters: Parameters = None) -> Result:
-        """Run one statement. Raises errors.Error."""
+    @property
+    def transaction_state(self) -> str:
+        """Of the transaction that BEGIN has begun: `none`, `open` or `failed`."""
+        ...
+
+    def execute(
+        self,
+        sql: str,
+        parameters: Parameters = None,
+        rows: pa.RecordBatchReader | None = None,
+        *,
+        arrow: WantsArrow | None = None,
+    ) -> Result:
+        """Run one statement. rows: what it reads as `storage.rows.HANDED_IN`. Raises errors.Error."""
+        ...
+
+    def undefined(self, names: Sequence[str]) -> list[str]:
+        """Those of some names that may be given to frames: no table or view has them. Raises errors.Error."""
         ...
 
     def take_notices(self) -> list[Notice]:

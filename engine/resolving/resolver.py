@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from ..dialects.edits import Edit, edited
 from ..dialects.translation import Translation, translation_of
 from ..errors import Error
+from ..gateway.home import HOME
 from ..running.configuring import kept
 from ..running.context import Context
 from ..sql.classify import StatementKind, classify
@@ -20,8 +21,8 @@ from ..sql.dialect import Dialect
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind, Lexeme, significant
 from ..sql.names import folded
-from ..sql.references import References, references
-from ..sql.search_path import SearchPath
+from ..sql.references import References, Sort, references
+from ..sql.search_path import MAIN, SearchPath
 from ..sql.statement import Statement
 from ..sql.target import start_of_target
 from ..storage import duck
@@ -84,6 +85,17 @@ class Resolver:
         except Error as error:
             self._context.connections.transactions.fail(error)
             raise
+
+    def undefined(self, names: Sequence[str]) -> list[str]:
+        """Those of some names without a schema that mean no table and no view. Raises errors.Error."""
+        self._prepare()
+        path = self._context.search_path or SearchPath()
+        places = [("temp", MAIN), *((place.database or HOME, place.schema) for place in path.searched)]
+        return [
+            name
+            for name in names
+            if not any(self._known.has(Sort.RELATION, *place, name) for place in places)
+        ]
 
     def _circumstances(self) -> tuple[object, ...]:
         """All on which it depends what comes of a text."""

@@ -24,6 +24,7 @@ import pyarrow.types as kinds
 
 from ..errors import NotSupportedError
 from ..storage import duck, interruption
+from ..storage.converting import exported_schema
 from ..storage.directory import file_error
 from ..types import Column, Row
 from .row_source import ARROW_BATCH_ROWS
@@ -101,6 +102,22 @@ def open_rows(
     errors.Error.
     """
     reader = duck.open_export(connection, relation, ARROW_BATCH_ROWS, sql, is_exact=is_exact)
+    return _rows_of(reader, connection, columns, sql, failure)
+
+
+def waiting_rows(connection: duck.Connection, columns: Sequence[Column], sql: str) -> ArrowRows:
+    """The rows that wait on a connection which `duck.is_exporting`. Raises errors.Error."""
+    reader = duck.export_waiting(connection, ARROW_BATCH_ROWS, sql)
+    return _rows_of(reader, connection, columns, sql, lambda: None)
+
+
+def _rows_of(
+    reader: pa.RecordBatchReader,
+    connection: duck.Connection,
+    columns: Sequence[Column],
+    sql: str,
+    failure: Callable[[], Exception | None],
+) -> ArrowRows:
     names = [column.name for column in columns]
     schema = reader.schema
     if schema.names != names:
@@ -139,7 +156,7 @@ def spilled_rows(rows: ArrowRows, directory: Path) -> ArrowRows:
 
 def rows_of_values(columns: Sequence[Column], fetch: Callable[[int], list[Row]], size: int) -> ArrowRows:
     """Arrow of rows that are Python values. fetch: gives up to so many more. Raises errors.Error."""
-    schema = duck.exported_schema([(column.name, column.type) for column in columns])
+    schema = exported_schema(tuple(columns))
 
     def batches() -> Iterator[pa.RecordBatch]:
         while rows := fetch(size):

@@ -18,13 +18,10 @@ from ..storage import duck
 from ..storage.returning import Texts
 from ..types import Column, Parameters
 from .result import Result, columns_of
-from .row_source import RowSource
+from .row_source import ARROW_NESTING, RowSource, nests_too_deep
 
 if TYPE_CHECKING:
     from .arrow import ArrowRows
-
-_ARROW_NESTING = 60
-"""Arrow's readers refuse schemas of about 64 levels, some of which are not the type's."""
 
 WantsArrow = Callable[[Sequence[Column]], bool | Sequence[str]]
 """Whether the rows of a query with these columns shall come as Arrow. Asked before the query runs.
@@ -51,11 +48,6 @@ class Always:
 
 always = Always()
 exactly = Always(is_exact=True)
-
-
-def _nesting(kind: str) -> int:
-    """How deep values of a type are nested at most: no type has fewer brackets than levels."""
-    return kind.count("[") + kind.count("(") if len(kind) > _ARROW_NESTING else 0
 
 
 class Opening:
@@ -85,9 +77,14 @@ class Opening:
         self._failure = failure
         self._arrow: ArrowRows | None = None
 
-    def run(self) -> None:
-        """Start it, so that its rows wait on the connection. Raises errors.Error."""
+    def run(self, *, is_quick: bool = False) -> None:
+        """Start it, so that its rows wait on the connection. Raises errors.Error.
+
+        is_quick: it would rather run again for Arrow than wait for the connection to be made ready for that.
+        """
         self.give_up()
+        if self._wants_arrow is None and not is_quick:
+            duck.prepare_export(self._connection)
         if self._wants_arrow is None or not self._run_for_arrow(self._wants_arrow):
             duck.execute(self._connection, self._sql, self._parameters, self._parsed)
             self._columns = self._named(columns_of(self._connection))
@@ -145,10 +142,10 @@ class Opening:
             duck.execute(self._connection, f"SELECT {casts} FROM (\n{self._sql}\n)", self._parameters)
             self._columns = columns
             return True
-        if any(_nesting(column.type) > _ARROW_NESTING for column in columns):
+        if nests_too_deep(columns):
             if is_sure:
                 raise NotSupportedError(
-                    f"Arrow does not take values that are nested {_ARROW_NESTING} times or deeper",
+                    f"Arrow does not take values that are nested {ARROW_NESTING} times or deeper",
                     hint="Fetch the rows as values.",
                 )
             return False

@@ -17,10 +17,10 @@ from operator import length_hint
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from ..errors import Error, InterfaceError, ProgrammingError, QueryCanceledError
+from ..errors import Error, InterfaceError, InternalError, ProgrammingError, QueryCanceledError
 from ..storage import duck
 from ..types import Column, Row
-from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowSource
+from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowSource, nests_too_deep
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -72,6 +72,8 @@ class Result:
         """Called when all rows have left the connection on which they waited, before that runs anything else."""
         self.again: Callable[[Sequence[str]], Result] | None = None
         """Runs the query once more, of which no row was read, for Arrow. Takes what `arrow_types` has."""
+        self.held_arrow: Callable[[], ArrowRows | None] | None = None
+        """Gives the rows that are left as Arrow, if a server holds them and can still send them so."""
         self.arrow_types: Sequence[str] = ()
         """The DuckDB types as which its columns come if it is run once more, as a `WantsArrow` tells them."""
         self.runs_again = True
@@ -110,6 +112,13 @@ class Result:
         return self._arrow_only
 
     @property
+    def waits_in_duckdb(self) -> bool:
+        """Whether all rows that are left wait on a connection of DuckDB's, in no form yet."""
+        return (
+            isinstance(self._source, duck.Connection) and self._arrow is None and not length_hint(self._ahead)
+        )
+
+    @property
     def ahead(self) -> Iterator[Row]:
         """The rows that were read from where they wait, and not given out yet."""
         return self._ahead
@@ -145,25 +154,43 @@ class Result:
     def fetch_record_batch(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> pa.RecordBatchReader:
         """The rows that are left, as a stream of Arrow batches of at most so many rows, in bounded memory.
 
-        A query of which no row was read is run anew for it, so that its rows leave DuckDB as Arrow, unless it was run
-        for that. From then on they are not to be had otherwise. Raises errors.Error, and so does reading.
+        They leave DuckDB as Arrow; a query of one shard may be run anew for that if no row of it was read. From then
+        on they are not to be had otherwise. Raises errors.Error, and so does reading.
         """
         import pyarrow as pa
 
         schema = self._for_arrow(rows_per_batch).schema
         return pa.RecordBatchReader.from_batches(schema, self.batches(rows_per_batch))
 
-    def fetch_arrow_table(self) -> pa.Table:
+    def fetch_arrow_table(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> pa.Table:
         """All rows that are left, as `fetch_record_batch` has them. Raises errors.Error."""
         import pyarrow as pa
 
-        schema = self._for_arrow(ARROW_BATCH_ROWS).schema
-        return pa.Table.from_batches(self.batches(), schema)
+        schema = self._for_arrow(rows_per_batch).schema
+        return pa.Table.from_batches(self.batches(rows_per_batch), schema)
 
     def batches(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> Iterator[pa.RecordBatch]:
         """The rows that are left, as `fetch_record_batch` has them, one batch after the other. Raises errors.Error."""
         while (batch := self._next_batch(rows_per_batch)) is not None:
             yield batch
+
+    def take_all(self, take: Callable[[duck.Connection], Any]) -> Any:
+        """The frame, or arrays by name, that `take` makes of all rows, where `waits_in_duckdb`. Raises errors.Error."""
+        self._check_values()
+        source, self.again = self._source, None
+        if not isinstance(source, duck.Connection):
+            raise InternalError("these rows wait on no connection")
+        try:
+            taken = self._for_reader(
+                lambda: self._ending(lambda: duck.guarded(lambda: take(source), self._text))
+            )
+        except BaseException:
+            self._give_up()
+            raise
+        if self.execution is not None:
+            self.execution.rows += len(next(iter(taken.values())) if isinstance(taken, dict) else taken)
+        self._finish()
+        return taken
 
     def before_rows(self, call: Callable[[], None]) -> None:
         """Call this now if the statement has run to its end, else whenever rows were read, before they are given out.
@@ -182,7 +209,7 @@ class Result:
         the rows are asked for.
         """
         rows = list(self._ahead)
-        self.again = None
+        self.again = self.held_arrow = None
         try:
             arrow = self._arrow
             if arrow is not None and self._arrow_waits and self._ending(lambda: arrow.keep(count)):
@@ -329,12 +356,32 @@ class Result:
             return self._instead._for_arrow(batch_rows)
         if self._arrow is not None:
             return self._arrow
+        if (waiting := self._ending(self._waiting_arrow)) is not None:
+            self._arrow = waiting
+            self._source, self.again, self._arrow_waits, self._arrow_only = None, None, True, True
+            return waiting
         if self.again is not None and self.streaming:
             return self._run_again(self.again)._for_arrow(batch_rows)
         from .arrow import rows_of_values
 
         self._arrow = rows_of_values(self.columns, self.fetchmany, batch_rows)
         return self._arrow
+
+    def _waiting_arrow(self) -> ArrowRows | None:
+        """The rows that are left, if they can leave where they wait as the Arrow that is wanted."""
+        source = self._source
+        if (
+            source is None
+            or length_hint(self._ahead)
+            or any(self.arrow_types)
+            or nests_too_deep(self.columns)
+        ):
+            return None
+        if not isinstance(source, duck.Connection):
+            return None if self.held_arrow is None else self.held_arrow()
+        from .arrow import waiting_rows
+
+        return waiting_rows(source, self.columns, self._text) if duck.is_exporting(source) else None
 
     def _run_again(self, again: Callable[[Sequence[str]], Result]) -> Result:
         """Let the rows come from the same query, run for Arrow."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import re
 import threading
+import warnings
 import weakref
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -327,15 +328,25 @@ def _has_such_state(kind: Any) -> bool:
     return any(_has_such_state(one) for _, one in kind.children) if is_nested else kind.id in _EXTENSIONS
 
 
-def exported_schema(kinds: Sequence[tuple[str, str]]) -> pa.Schema:
-    """The Arrow schema that DuckDB's client exports for columns (name, DuckDB type). Raises errors.Error."""
-    nulls = ", ".join(f"CAST(NULL AS {kind}) AS {quote_identifier(name)}" for name, kind in kinds)
-    try:
-        # An instance of its own: the columns may be those of a server, of which there is none in this process.
-        with duckdb.connect(":memory:", config={"threads": 1}) as connection:
-            return connection.sql(f"SELECT {nulls}").to_arrow_reader().schema
-    except duckdb.Error as error:
-        raise translate(error) from None
+_COPIES = "Arrow output on a DB-API result"
+
+
+def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa.RecordBatchReader:
+    """As `open_export`, for the rows that `execute` has left waiting where `is_exporting`."""
+    if not any(message is not None and message.pattern == _COPIES for _, message, *_ in warnings.filters[:1]):
+        # One copy of the rows costs less than a second run of their query.
+        warnings.filterwarnings("ignore", _COPIES, UserWarning, re.escape(__name__))
+    return guarded(lambda: connection.to_arrow_reader(batch_rows), sql)
+
+
+def prepare_export(connection: Connection) -> None:
+    """Have `is_exporting` hold for the next statement. Raises errors.Error."""
+    _export(connection, exported=True)
+
+
+def is_exporting(connection: Connection) -> bool:
+    """Whether the rows that wait on a connection would leave it as the Arrow that DuckDB's client exports."""
+    return connection in _exporting
 
 
 _EXPORTED = {

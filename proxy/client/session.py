@@ -13,7 +13,7 @@ import tempfile
 import time
 import weakref
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -27,22 +27,21 @@ from duckraft.engine.errors import (
     ProgrammingError,
     QueryCanceledError,
 )
-from duckraft.engine.results.opening import Always, WantsArrow
+from duckraft.engine.results.opening import WantsArrow, always, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS
 from duckraft.engine.sql.split import single_statement
-from duckraft.engine.types import Column, Parameters, Row
+from duckraft.engine.types import Column, Parameters
 
-from ..lines.requests import LOSSLESS, PLAIN, rows_line
-from ..lines.rows import row_decoder
+from ..lines.requests import LOSSLESS, MAX_ROWS_PER_LINE, PLAIN, rows_line
 from ..lines.values import described
+from .line_rows import LineRows
 from .login import error_of
 from .wire import Wire
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_ROWS_PER_LINE = 2048
 _NOTICES_MAX = 100
 """So many are kept for a user who does not ask for them."""
 
@@ -92,7 +91,7 @@ class RemoteSession:
             request["params"] = _parameters(parameters)
         self._set_aside()
         identifier = next(self._numbers)
-        line = json.dumps({**request, "id": identifier, "rows_per_line": _ROWS_PER_LINE}).encode() + b"\n"
+        line = json.dumps({**request, "id": identifier, "rows_per_line": MAX_ROWS_PER_LINE}).encode() + b"\n"
         if 0 < self._wire.max_line_bytes < len(line):
             raise ProgrammingError(
                 f"a statement with its parameters has {len(line):,} bytes, and the server takes"
@@ -108,7 +107,8 @@ class RemoteSession:
             self._send(line)
             if self._cancelled == identifier:
                 self._send(_cancel_line(identifier))  # The first one may have overtaken the statement.
-            return self._result(self._reply())
+            reply = self._reply()
+            result = self._result(reply)
         except Error:
             self._running = None
             raise
@@ -116,12 +116,15 @@ class RemoteSession:
             self._unread = identifier  # Ctrl-C: the answer is still to come.
             self._abandon()
             raise
+        if reply.get("again"):
+            result.again = lambda _: self.execute(sql, parameters, arrow=always)
+        return result
 
     def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
         """What a request says of how its rows are to come."""
-        if isinstance(arrow, Always) and not arrow.types:
-            return {"arrow": LOSSLESS if arrow.is_exact else PLAIN, "exact": True}
-        return {} if arrow is None else {"exact": True}
+        if arrow in (always, exactly):
+            return {"arrow": LOSSLESS if arrow == exactly else PLAIN, "exact": True}
+        return {"hold": True} if arrow is None else {"exact": True}
 
     def _send_ahead(self, rows: pa.RecordBatchReader, identifier: int) -> None:
         """Send the rows for a statement: all of them or, raising what is in the way, none."""
@@ -142,6 +145,28 @@ class RemoteSession:
             if self._wire.takes_arrow and not self._closed:
                 self._send(rows_line(b""))
             raise
+
+    def undefined(self, names: Sequence[str]) -> list[str]:
+        """Those of some names that may be given to frames: no table or view has them. Raises errors.Error.
+
+        None at a server of an earlier version, which takes no frames.
+        """
+        if self._closed:
+            raise InterfaceError("the session is closed")
+        if not self._wire.takes_arrow:
+            return []
+        self._set_aside()
+        identifier = self._unread = next(self._numbers)
+        self._send(json.dumps({"undefined": list(names), "id": identifier}).encode() + b"\n")
+        try:
+            found = self._reply().get("undefined")
+        except Error:
+            self._unread = None
+            raise
+        self._unread = None
+        if not isinstance(found, list):
+            raise self._broken("a question about names was answered by something else")
+        return found
 
     def take_notices(self) -> list[Notice]:
         """What there is to tell about the statements that succeeded since the last call."""
@@ -239,10 +264,11 @@ class RemoteSession:
 
     def _streamed(self, reply: dict[str, Any], columns: tuple[Column, ...]) -> Result:
         """A result whose rows are still to come."""
-        if "schema" in reply:
-            return self._streamed_as_arrow(reply, columns)
         source = self._rows = LineRows(self, columns)
-        return Result(
+        if "schema" in reply:
+            arrow = source.arrow(reply["schema"])
+            return Result(columns, str(reply["tag"]), rowcount=reply.get("rows", -1), arrow=arrow)
+        result = Result(
             columns,
             str(reply["tag"]),
             rowcount=reply.get("rows", -1),
@@ -250,15 +276,8 @@ class RemoteSession:
             plan=reply.get("plan"),
             on_close=source.abandon,
         )
-
-    def _streamed_as_arrow(self, reply: dict[str, Any], columns: tuple[Column, ...]) -> Result:
-        from duckraft.engine.results.arrow import ArrowRows  # Late: it needs Arrow.
-
-        from ..lines.batches import read_schema
-
-        lines = self._rows = LineRows(self, (Column("batch", "VARCHAR"),))
-        rows = ArrowRows(read_schema(reply["schema"]), lines.batches(), lines.abandon, waits=True)
-        return Result(columns, str(reply["tag"]), rowcount=reply.get("rows", -1), arrow=rows)
+        result.held_arrow = None if reply.get("again") else source.held_arrow
+        return result
 
     def _ended(self, reply: dict[str, Any]) -> int | None:
         """Take note of an end. Returns its count of rows."""
@@ -304,8 +323,9 @@ class RemoteSession:
                 raise
             self._unread = None  # An error ends the answer as well.
             return
-        if isinstance(reply, dict) and reply.get("id") == identifier and "end" in reply:
-            self._ended(reply)
+        if isinstance(reply, dict) and reply.get("id") == identifier and "columns" not in reply:
+            if "undefined" not in reply:
+                self._ended(reply)
             self._unread = None
 
     def _reply(self) -> dict[str, Any]:
@@ -354,78 +374,6 @@ class RemoteSession:
         return OperationalError(
             f"the server does not keep to the protocol: {why}", sqlstate="08P01", outcome_known=False
         )
-
-
-class LineRows:
-    """A `RowSource` over the lines of one statement."""
-
-    def __init__(self, session: RemoteSession, columns: tuple[Column, ...]) -> None:
-        self._session = session
-        self._decoder = row_decoder(columns)
-        self._ready: list[Row] = []
-        self._next = 0
-        self._is_over = False
-
-    def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
-        while self._next >= len(self._ready):
-            if self._is_over or not self._load():
-                return []
-        if self._next == 0 and size >= len(self._ready):
-            rows, self._ready = self._ready, []
-            return rows
-        rows = self._ready[self._next : self._next + size]
-        self._next += len(rows)
-        return rows
-
-    def fetchall(self) -> list[Row]:
-        """All rows that are left. Raises errors.Error."""
-        rows: list[Row] = []
-        while more := self.fetchmany(_ROWS_PER_LINE):
-            rows += more
-        return rows
-
-    def batches(self) -> Iterator[pa.RecordBatch]:
-        """The rows that are left, of lines that have Arrow. Raises errors.Error."""
-        from ..lines.batches import read_batches  # Late: it needs Arrow.
-
-        while found := self.fetchmany(1):
-            yield from read_batches(found[0][0])
-
-    def abandon(self) -> None:
-        """Nobody wants the rest. It may be called when garbage is collected, so it waits for nothing."""
-        self._ready, self._next = [], 0
-        if not self._is_over:
-            self._session._abandon()
-
-    def drain(self) -> None:
-        """Read up to the end, which nobody wants."""
-        session = self._session
-        session.cancel()
-        try:
-            while not self._is_over:
-                self._load(skips_rows=True)
-        except Error:
-            if session.closed:
-                raise
-        self._ready = []
-
-    def _load(self, *, skips_rows: bool = False) -> bool:
-        """Read one more line; whether it had rows."""
-        session = self._session
-        if session._rows is not self:
-            raise InterfaceError("the session was closed")
-        try:
-            line = session._read(skips_rows=skips_rows)
-        except Error:
-            self._is_over = True
-            raise
-        if isinstance(line, dict):
-            self._is_over = True
-            session._ended(line)
-            return False
-        self._ready, self._next = self._decoder.rows(line), 0
-        return True
 
 
 def _parameters(parameters: Parameters) -> Any:

@@ -35,6 +35,7 @@ from ..connection import Connection, ConnectionLost
 from ..log_ins import came_too_early
 from ..server import RUN_WHILE_PAUSED
 from . import replies, requests
+from .holding import Held, is_quick
 from .rows import row_encoder
 from .states import State, after
 
@@ -96,6 +97,8 @@ class LinesConnection(Connection[Message]):
         self._jobs_lock = threading.Lock()
         self._sent: SentRows | None = None
         """The rows that came ahead of a statement."""
+        self._held: Held | None = None
+        self._may_hold = False
 
     # In the event loop.
 
@@ -135,6 +138,7 @@ class LinesConnection(Connection[Message]):
                 self._write(replies.pong(token))
             case requests.Cancel(identifier):
                 self._cancel_jobs(identifier)
+                return not self._may_hold  # Rows that are held are given up by the worker, in their turn.
             case requests.StartTls() if self.can_encrypt and not self.is_busy:
                 self.accept_encryption(replies.starttls())
             case _:
@@ -145,6 +149,7 @@ class LinesConnection(Connection[Message]):
         if not isinstance(request, requests.Statements):
             return request
         job = Job(request)
+        self._may_hold |= request.hold
         with self._jobs_lock:
             self._jobs.append(job)
         return job
@@ -214,6 +219,12 @@ class LinesConnection(Connection[Message]):
             case requests.Rows(data):
                 self._state = state
                 self._keep(data)
+            case requests.Cancel(identifier):
+                if self._held is not None and identifier in (None, self._held.id):
+                    self._release()
+            case requests.Undefined():
+                self._state = state
+                self._tell_undefined(message)
             case requests.Malformed(error, identifier):
                 if self._state is not State.READY and self._state is not State.OPEN:
                     self._leave(error)
@@ -345,6 +356,12 @@ class LinesConnection(Connection[Message]):
 
     # Rows of the client.
 
+    def _tell_undefined(self, request: requests.Undefined) -> None:
+        try:
+            self.send(replies.undefined(request.id, self.session.undefined(request.names)))
+        except Error as error:
+            self.send(replies.error(request.id, error, self._transaction))
+
     def _keep(self, data: bytes) -> None:
         if not data:
             self._forget_rows()
@@ -371,6 +388,9 @@ class LinesConnection(Connection[Message]):
         request = job.request
         base = 0
         try:
+            if isinstance(request, requests.Fetch):
+                self._fetch(job)
+                return
             statements = _statements(request)
             if self._sent is not None and len(statements) > 1 and not self.is_trusted:
                 raise ProgrammingError("rows that are sent ahead are for one statement", sqlstate="42601")
@@ -396,17 +416,56 @@ class LinesConnection(Connection[Message]):
 
     def _run_one(self, job: Job, sql: str, *, more: bool) -> None:
         request = job.request
+        self._release()
         if not self.in_transaction and classify(sql).kind not in RUN_WHILE_PAUSED:
             self.wait_while_paused()
         check_cancelled(job)
         self.listening.statements += 1
         result = self.execute(sql, request)
+        if request.hold and not more and result.streaming and not result.comes_as_arrow:
+            self._hold(request, result, is_quick=is_quick(result, sql))
+        else:
+            self._answer(job, result, more=more)
+
+    def _answer(self, job: Job, result: Result, *, more: bool) -> None:
         try:
             rows = self._send_rows(job, result) if result.columns else _known(result.rowcount)
         finally:
             result.close()
         notices = self.session.take_notices()
-        self.send(replies.end(request.id, result.tag, rows, self._transaction, more, notices))
+        self.send(replies.end(job.request.id, result.tag, rows, self._transaction, more, notices))
+
+    def _hold(self, request: requests.Statements, result: Result, *, is_quick: bool) -> None:
+        """Send the header, and the first rows of a quick query. The others wait for a fetch."""
+        self._held = Held(request.id, result)
+        notices = self.session.take_notices()
+        self.send(
+            replies.header(
+                request.id, result.columns, result.tag, result.rowcount, result.plan, notices, again=is_quick
+            )
+        )
+        rows = result.fetchmany(BATCH_ROWS) if is_quick else []
+        if rows:
+            self.send(row_encoder(result.columns).lines(rows, request.rows_per_line))
+        is_held = result.streaming
+        if not is_held:
+            self._release()
+        self.send(replies.end(request.id, result.tag, len(rows), self._transaction, False, held=is_held))
+
+    def _fetch(self, job: Job) -> None:
+        held = self._held
+        if held is None or held.id != job.request.id:
+            raise QueryCanceledError(
+                "canceling statement due to user request",
+                detail="No rows are held for this id: a cancel or the next statement gives them up.",
+            )
+        self._held = None
+        self._answer(job, held.result, more=False)
+
+    def _release(self) -> None:
+        held, self._held = self._held, None
+        if held is not None:
+            held.result.close()
 
     def execute(self, sql: str, request: requests.Statements) -> Result:
         """Run one statement of a request. Raises errors.Error."""
@@ -415,7 +474,7 @@ class LinesConnection(Connection[Message]):
 
     def _send_rows(self, job: Job, result: Result) -> int:
         request = job.request
-        if result.comes_as_arrow:
+        if result.comes_as_arrow or (isinstance(request, requests.Fetch) and request.arrow):
             return self._send_batches(job, result)
         encoder = row_encoder(result.columns)
         notices = self.session.take_notices()

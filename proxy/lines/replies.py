@@ -63,6 +63,11 @@ def pong(token: Any) -> bytes:
     return _line({"pong": token})
 
 
+def undefined(identifier: Id, names: Sequence[str]) -> bytes:
+    """Those of the names that were asked about which no table or view has."""
+    return f'{{{_id(identifier)}"undefined":{_dump(names)}}}\n'.encode()
+
+
 def header(
     identifier: Id,
     columns: tuple[Column, ...],
@@ -71,13 +76,16 @@ def header(
     plan: dict[str, Any] | None,
     notices: Sequence[Notice] = (),
     schema: str = "",
+    *,
+    again: bool = False,
 ) -> bytes:
     """What stands before rows. rowcount: as results have it, −1 if it is not known yet. plan: of an EXPLAIN.
 
-    schema: of rows that come as Arrow.
+    schema: of rows that come as Arrow. again: whether the query may be sent once more, for Arrow.
     """
     more = ("" if plan is None else f',"plan":{_dump(plan)}') + _notices(notices)
     more += f',"schema":"{schema}"' if schema else ""
+    more += ',"again":true' if again else ""
     rows = "" if rowcount < 0 else f',"rows":{rowcount}'
     told = _columns(columns) if are_short(columns) else _described(columns)
     return f'{{{_id(identifier)}"columns":{told},"tag":{_dump(tag)}{rows}{more}}}\n'.encode()
@@ -90,14 +98,16 @@ def end(
     transaction: str,
     more: bool,
     notices: Sequence[Notice] = (),
+    *,
+    held: bool = False,
 ) -> bytes:
     """What stands behind the rows of a statement, or for a statement without rows.
 
     rows: sent or changed; None if that is not a number. transaction: `none`, `open` or `failed`. more: further
-    statements of this request follow.
+    statements of this request follow. held: further rows wait for a fetch.
     """
     counted = "" if rows is None else f',"rows":{rows}'
-    tail = _notices(notices) + (',"more":true' if more else "")
+    tail = _notices(notices) + (',"more":true' if more else "") + (',"held":true' if held else "")
     told = f'"tag":{_dump(tag)}{counted},"transaction":"{transaction}"{tail}'
     return f'{{{_id(identifier)}"end":{{{told}}}}}\n'.encode()
 

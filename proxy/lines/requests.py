@@ -41,7 +41,8 @@ class Statements:
 
     exact: whether moments and intervals come as the texts that DuckDB prints. arrow: PLAIN or LOSSLESS if rows
     are to come as Arrow. exchange: which rows of other nodes it reads, or how its own are offered to them.
-    casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/results/lossless.py`.
+    casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/results/lossless.py`. hold: whether
+    rows may wait for a Fetch.
     """
 
     id: Id
@@ -52,6 +53,20 @@ class Statements:
     arrow: str = ""
     exchange: dict[str, Any] | None = None
     casts: bool = False
+    hold: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Fetch(Statements):
+    """Send the rows that are held for the request with this id. It has no `sql` of its own."""
+
+
+@dataclass(frozen=True, slots=True)
+class Undefined:
+    """Tell which of these names no table or view has."""
+
+    id: Id
+    names: list[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +121,7 @@ class Rows:
     data: bytes
 
 
-Request: TypeAlias = Statements | Rows | Cancel | Ping | StartTls | Login | Response | Malformed
+Request: TypeAlias = Statements | Rows | Undefined | Cancel | Ping | StartTls | Login | Response | Malformed
 
 
 class Reader:
@@ -204,15 +219,12 @@ def _read_object(fields: dict[str, Any]) -> Request:
         return Malformed(
             _protocol_error(f"an id is a text of up to {MAX_ID_CHARACTERS} characters or an integer")
         )
-    kinds = [name for name in _READERS if name in fields]
-    if not kinds and "rows" in fields:
-        rows = fields["rows"]
-        return Rows(rows.encode() if isinstance(rows, str) else b"?")  # Their statement hears what is wrong.
+    kinds = [name for name in _READERS if name in fields] or [name for name in _FOR_ARROW if name in fields]
     if len(kinds) != 1:
         wanted = ", ".join(f'"{name}"' for name in _READERS)
         return Malformed(_protocol_error(f"a request has one of the keys {wanted}"), identifier)
     try:
-        return _READERS[kinds[0]](fields)
+        return (_READERS.get(kinds[0]) or _FOR_ARROW[kinds[0]])(fields)
     except Error as error:
         return Malformed(error, identifier)
     except RecursionError:
@@ -240,12 +252,29 @@ def _statements(fields: dict[str, Any]) -> Statements:
     per_line = fields.get("rows_per_line", 1)
     if isinstance(per_line, bool) or not isinstance(per_line, int) or per_line < 1:
         raise _protocol_error('"rows_per_line" is a positive integer')
-    exact = fields.get("exact", False)
-    if not isinstance(exact, bool):
-        raise _protocol_error('"exact" is true or false')
     return Statements(
-        fields.get("id"), sql, parameters, min(per_line, MAX_ROWS_PER_LINE), exact, _arrow(fields)
+        fields.get("id"),
+        sql,
+        parameters,
+        min(per_line, MAX_ROWS_PER_LINE),
+        _flag(fields, "exact"),
+        _arrow(fields),
+        hold=_flag(fields, "hold"),
     )
+
+
+def _fetch(fields: dict[str, Any]) -> Fetch:
+    wishes = _statements({**fields, "sql": ""})
+    if wishes.arrow == LOSSLESS:
+        raise _protocol_error(f'rows that are held come as values, or as Arrow that is "{PLAIN}"')
+    return Fetch(wishes.id, "", rows_per_line=wishes.rows_per_line, arrow=wishes.arrow)
+
+
+def _flag(fields: dict[str, Any], name: str) -> bool:
+    value = fields.get(name, False)
+    if not isinstance(value, bool):
+        raise _protocol_error(f'"{name}" is true or false')
+    return value
 
 
 def _arrow(fields: dict[str, Any]) -> str:
@@ -255,6 +284,18 @@ def _arrow(fields: dict[str, Any]) -> str:
     if arrow not in ("", PLAIN, LOSSLESS):
         raise _protocol_error(f'"arrow" is "{PLAIN}" or "{LOSSLESS}"')
     return str(arrow)
+
+
+def _rows(fields: dict[str, Any]) -> Rows:
+    rows = fields["rows"]
+    return Rows(rows.encode() if isinstance(rows, str) else b"?")  # Their statement hears what is wrong.
+
+
+def _undefined(fields: dict[str, Any]) -> Undefined:
+    names = fields["undefined"]
+    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+        raise _protocol_error('"undefined" is an array of names')
+    return Undefined(fields.get("id"), names)
 
 
 def _cancel(fields: dict[str, Any]) -> Cancel:
@@ -317,3 +358,9 @@ _READERS: dict[str, Callable[[dict[str, Any]], Request]] = {
     "login": _login,
     "response": lambda fields: Response(_text(fields, "response")),
 }
+_FOR_ARROW: dict[str, Callable[[dict[str, Any]], Request]] = {
+    "rows": _rows,
+    "undefined": _undefined,
+    "fetch": _fetch,
+}
+"""Beside one of the others these keys mean nothing, as to servers of earlier versions."""

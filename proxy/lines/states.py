@@ -27,11 +27,14 @@ TRANSITIONS: dict[tuple[State, type], State] = {
     (State.OPEN, requests.Login): State.READY,
     (State.OPEN, requests.Statements): State.READY,
     (State.OPEN, requests.Rows): State.READY,
+    (State.OPEN, requests.Undefined): State.READY,
     (State.GUARDED, requests.StartTls): State.GUARDED,
     (State.GUARDED, requests.Login): State.CHALLENGED,  # READY at once if the password itself is sent.
     (State.CHALLENGED, requests.Response): State.READY,
     (State.READY, requests.Statements): State.READY,
+    (State.READY, requests.Fetch): State.READY,
     (State.READY, requests.Rows): State.READY,
+    (State.READY, requests.Undefined): State.READY,
 }
 """What is taken in which state, and the state behind it. Pings, cancels and malformed lines are taken in each, and
 change nothing. Anything else ends a connection that is not READY."""

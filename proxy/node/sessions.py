@@ -205,7 +205,7 @@ class NodeSession(RemoteSession):
             return {"casts": True, "arrow": True}
         if isinstance(arrow, Always) and arrow.is_exact:
             return {"arrow": True}  # As nodes of earlier versions know it, too.
-        return super()._wishes(arrow)
+        return {} if arrow is None else super()._wishes(arrow)  # A node knows beforehand what it wants.
 
     @property
     def closed(self) -> bool:

@@ -24,6 +24,7 @@ from ...sql.several import one_by_one
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...storage import duck, interruption
+from ...storage.rows import HANDED_IN
 from ...system_tables.filling import fill_system_tables
 from ...types import Parameters, quote_identifier
 from ..context import Context
@@ -60,7 +61,7 @@ def note_temporaries(context: Context) -> None:
             "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
             " UNION ALL SELECT view_name FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
         )
-    context.temporaries = frozenset(folded(name) for (name,) in found)
+    context.temporaries = frozenset(folded(name) for (name,) in found) - {HANDED_IN}
     context.noted_in = context.connections.transactions.explicit
 
 

@@ -21,7 +21,6 @@ from ..context import Context
 _CHECKPOINTS = "checkpoints are written when they are due, and hold only what the shard's log has on the disk"
 _FAULTS = "a shard that failed on purpose would lack what its log has committed"
 _ARROW = "duckraft chooses the form of Arrow in which rows travel"
-_PYTHON = "a name never means a variable of Python"
 WITHOUT_EFFECT = {
     **dict.fromkeys(
         (
@@ -48,7 +47,7 @@ WITHOUT_EFFECT = {
         ),
         _ARROW,
     ),
-    **dict.fromkeys(("python_enable_replacements", "python_scan_all_frames"), _PYTHON),
+    "python_scan_all_frames": "a name means a variable of the function that runs the statement, or a global one",
     "explain_output": "EXPLAIN shows one plan, that over the shards",
     "errors_as_json": "an error has its SQLSTATE, hint and position as fields",
 }
@@ -59,9 +58,10 @@ _OF_NODE = frozenset(
 )
 """Those with one value for all sessions of a node."""
 DEFAULT_POLICY, CURRENT_POLICY = (f"{one}_transaction_invalidation_policy" for one in ("default", "current"))
+REPLACEMENTS = "python_enable_replacements"
 NAMES = frozenset(
     {*WITHOUT_EFFECT, *_OF_NODE, "preserve_identifier_case", "enable_profiling", "profiling_output"}
-    | {DEFAULT_POLICY, CURRENT_POLICY}
+    | {DEFAULT_POLICY, CURRENT_POLICY, REPLACEMENTS}
 )
 _ALIASES = {"wal_autocheckpoint": "checkpoint_threshold", "profile_output": "profiling_output"}
 _NEVER_LOCKED = ("schema", "search_path")

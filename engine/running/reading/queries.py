@@ -285,7 +285,7 @@ def _run_on(context: Context, shard: int, sql: str, parameters: Parameters) -> R
     parsed = None if parameters is None else context.parsed.statement(connection, sql)
     wants = context.wants_arrow if isinstance(context.wants_arrow, Always | Texts) else None
     opening = Opening(connection, sql, parameters, parsed, wants)
-    opening.run()
+    opening.run(is_quick=True)
     return opening.result(text=sql)
 
 

@@ -176,7 +176,7 @@ ATTACKS = [
     "SET http_logging_output = '{new}'",
     "SET default_secret_storage = 'x'",
     "SET s3_endpoint = 'example.com'",
-    "SET python_enable_replacements = true",
+    "SET python_scan_all_frames = true",
     "SET debug_window_mode = 'combine'",
     "SET search_path = (SELECT content FROM read_text('{file}'))",
     "RESET temp_directory",

@@ -171,7 +171,7 @@ def _printed(code: str) -> str:
 
 def test_the_table_of_states_is_the_one_that_counts() -> None:
     names = {"starttls": "StartTls", "login": "Login", "response": "Response", "statements": "Statements"}
-    names["rows"] = "Rows"
+    names |= {"rows": "Rows", "undefined": "Undefined", "fetch": "Fetch"}
     rows = re.findall(
         r"^\| ([A-Z]{4,})(?:: ([^|]+?))? \| `?(\w+)`? \| ([A-Z]+)[^|]* \|$", PAGE.read_text(), re.MULTILINE
     )

@@ -1,0 +1,211 @@
+"""Frames of the calling program as temporary tables of its session: for one statement, or registered.
+
+In this process DuckDB reads a frame where it is, by a view. A server gets a copy, and so does a stream, which a
+statement may have to read twice. Either way the engine sees something temporary, and knows what to do: logs and
+replicas get rows, and it takes no other right than that to make a temporary table.
+Promises: a table or view of the database goes before a variable, and a registered frame before both.
+Leaves to others: finding variables (`variables.py`), relations (`Runner.inline`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from typing import Any
+
+from ..errors import NotSupportedError, ProgrammingError
+from ..gateway.connections.transport import arrived, leaving
+from ..results.result import columns_of
+from ..results.row_source import ARROW_BATCH_ROWS
+from ..session import Session
+from ..sql.classify import StatementKind
+from ..sql.clauses import parse_create_table
+from ..sql.names import folded
+from ..sql.statement import Statement
+from ..sql.target import name_of_target
+from ..storage import duck
+from ..storage.converting import converter
+from ..storage.rows import HANDED_IN
+from ..types import Column, quote_identifier
+from . import variables
+from .sessions import AnySession
+
+Frames = Mapping[str, Any]
+"""Frames and relations, by the names that a statement has for them."""
+
+_DESCRIBES = re.compile(r"(?i)\s*describe\b")
+_AS_TEXTS = re.compile(
+    r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|\b(?:BIT|BIGNUM|TIME WITH TIME ZONE|VARIANT|GEOMETRY)(?=[\[,)]|$)"""
+)
+"""Types that a server does not take as Arrow."""
+
+
+class Lender:
+    """Those of one session."""
+
+    def __init__(self, session: AnySession) -> None:
+        self._session = session
+        self._lent: dict[str, bool] = {}
+        """What the last statement was given, by its name: whether as a copy."""
+        self._registered: dict[str, bool] = {}
+        """The same for those that stay, by their folded names."""
+        self._relations: dict[str, Any] = {}
+        """Registered relations, which are no tables, but written into the statements that name them."""
+        self._behind: dict[str, Frames] = {}
+        """By the folded name of a temporary view: what it was defined over."""
+
+    def capture(self, sql: str) -> dict[str, Any]:
+        """What the names in a statement mean that are not the database's. Raises errors.Error."""
+        found = variables.named_in(sql)
+        if not (found or self._relations or self._behind):
+            return found
+        names = variables.sources(sql)
+        for name in names:
+            behind = self._behind.get(folded(name), {})
+            found = {**behind, **variables.callers(behind), **found}
+        if found:
+            self.take_back()
+            found = {name: found[name] for name in self._session.undefined(list(found))}
+        return found | {
+            name: self._relations[folded(name)] for name in names if folded(name) in self._relations
+        }
+
+    def lend(self, sql: str, frames: Frames) -> str:
+        """Give the session frames for its next statement: the text of that. Raises errors.Error."""
+        statement = Statement(sql)
+        _check_does_not_keep(statement, frames)
+        made = folded((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
+        for name, frame in frames.items():
+            place = name
+            if folded(name) == made:
+                place = f"{name} of the caller"
+                sql = _reading_as(statement, name, place)
+            self._lent[place] = self._is_copied(frame)
+            self._place(place, frame, has_rows=_DESCRIBES.match(sql) is None)
+        if made is not None and statement.object_kind == "VIEW":
+            self._behind[made] = frames
+        return sql
+
+    def take_back(self) -> None:
+        """Take away what the last statement was given, unless a failed transaction has to end first."""
+        while self._lent and self._session.transaction_state != "failed":
+            name, is_copy = next(iter(self._lent.items()))
+            self._remove(name, is_copy=is_copy)
+            del self._lent[name]
+
+    def register(self, name: str, frame: object) -> None:
+        """Have a name mean a frame or a relation from now on. Raises errors.Error."""
+        if not (variables.is_relation(frame) or variables.is_frame(frame)):
+            raise no_frame(frame)
+        self.unregister(name)
+        if variables.is_relation(frame):
+            self._relations[folded(name)] = frame
+        else:
+            self._place(name, frame)
+            self._registered[folded(name)] = self._is_copied(frame)
+
+    def unregister(self, name: str) -> None:
+        """Have a name mean what it did before it was registered, if it was. Raises errors.Error."""
+        self.take_back()
+        self._relations.pop(folded(name), None)
+        if folded(name) in self._registered:
+            self._remove(name, is_copy=self._registered[folded(name)])
+            del self._registered[folded(name)]
+
+    def _is_copied(self, frame: object) -> bool:
+        return not (isinstance(self._session, Session) and variables.can_be_read_again(frame))
+
+    def _place(self, name: str, frame: object, *, has_rows: bool = True) -> None:
+        if isinstance(self._session, Session) and not self._is_copied(frame):
+            self._session.borrow(name, frame)
+        else:
+            _copy(self._session, name, frame, has_rows=has_rows)
+
+    def _remove(self, name: str, *, is_copy: bool) -> None:
+        if isinstance(self._session, Session) and not is_copy:
+            self._session.give_back(name)
+        else:
+            self._session.execute(f"DROP TABLE IF EXISTS temp.{quote_identifier(name)}")
+            self._session.take_notices()  # That a ROLLBACK has taken it away is nothing to tell.
+
+
+def no_frame(value: object) -> ProgrammingError:
+    """That something cannot be read as a table."""
+    return ProgrammingError(
+        f"a {type(value).__name__} cannot be read as a table",
+        sqlstate="22023",
+        hint="Give a DataFrame of pandas or polars, something of Arrow, arrays of NumPy, or a relation.",
+    )
+
+
+def _check_does_not_keep(statement: Statement, frames: Frames) -> None:
+    """Refuse a statement whose text is run later, by who may have no such variable."""
+    is_definition = statement.kind is StatementKind.CREATE_DEFINITION
+    if is_definition and statement.is_temporary and statement.object_kind == "VIEW":
+        made = folded((name_of_target(statement.text) or ("",))[-1])
+        if made not in map(folded, frames):
+            return
+    if is_definition or (
+        statement.kind is StatementKind.PREPARED and statement.text[:7].upper() == "PREPARE"
+    ):
+        name = next(iter(frames))
+        raise NotSupportedError(
+            f'"{name}" is a variable of this program, and would not be there when this definition is used',
+            hint=f"Copy its rows by CREATE TABLE … AS FROM {name}, or write CREATE TEMP VIEW with another name.",
+        )
+
+
+def _reading_as(statement: Statement, name: str, place: str) -> str:
+    """A CREATE TEMP TABLE of the name of a frame, which finds that under another one."""
+    text, parts = statement.text, parse_create_table(statement.text)
+    query = parts.query or ""
+    named = f"WITH {quote_identifier(name)} AS (FROM {quote_identifier(place)}) FROM ({query}\n)"
+    return f"{text[: parts.query_start]}{named}{text[parts.query_start + len(query) :]}"
+
+
+def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None:
+    """Make a temporary table of a frame, with the types that DuckDB reads in it. Memory is bounded."""
+    import pyarrow as pa
+
+    if not variables.can_be_read_again(frame):
+        frame = _opened(frame, has_rows=has_rows)
+    with converter() as connection:
+        # A view of strings takes the bytes of all others along on its way.
+        duck.execute(connection, "SET SESSION produce_arrow_string_view = false")
+        duck.guarded(lambda: connection.register("frame", frame))
+        columns = columns_of(duck.relation(connection, "FROM frame", None))
+        sent = [
+            Column(one.name, _AS_TEXTS.sub(lambda part: part[1] or "VARCHAR", one.type)) for one in columns
+        ]
+        query = f"SELECT {leaving(sent)} FROM (SELECT {_cast(columns, sent)} FROM frame)"
+        query += "" if has_rows else " LIMIT 0"
+        source = f"SELECT {arrived(sent, {})} FROM {quote_identifier(HANDED_IN)}"
+        made = f"CREATE TEMP TABLE {quote_identifier(name)} AS SELECT {_cast(sent, columns)} FROM ({source})"
+        relation = duck.relation(connection, query, None)
+        with closing(duck.open_export(connection, relation, ARROW_BATCH_ROWS, is_exact=True)) as reader:
+            batches = iter(lambda: duck.guarded(lambda: next(reader, None)), None)
+            session.execute(made, None, pa.RecordBatchReader.from_batches(reader.schema, batches))
+
+
+def _opened(stream: Any, *, has_rows: bool) -> Any:
+    """A stream or a scanner as what can be asked for its schema without losing rows. Else it stays unread."""
+    import pyarrow as pa
+
+    if not hasattr(stream, "__arrow_c_stream__"):
+        return stream if has_rows else stream.projected_schema.empty_table()
+    try:
+        is_open = isinstance(stream, pa.RecordBatchReader)
+        reader = stream if is_open else pa.RecordBatchReader.from_stream(stream)
+    except pa.ArrowInvalid:
+        return stream  # It is a single column, which DuckDB knows how to name.
+    return reader if has_rows else reader.schema.empty_table()
+
+
+def _cast(columns: Sequence[Column], wanted: Sequence[Column]) -> str:
+    """A select list of columns with the types of others."""
+    return ", ".join(
+        name if one.type == other.type else f"CAST({name} AS {other.type}) AS {name}"
+        for one, other in zip(columns, wanted, strict=True)
+        for name in [quote_identifier(one.name)]
+    )

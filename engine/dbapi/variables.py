@@ -1,0 +1,134 @@
+"""The variables of the calling program that a statement may mean by the names of its tables.
+
+Promises: a statement that names no such variable costs a look-up or a scan of its text, and is not parsed. Only
+connections of DB-API come here, so a server never looks at variables of its own.
+Leaves to others: whether there is a table of that name, which goes first (`lending.py`).
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+import sys
+from collections.abc import Iterable
+from functools import lru_cache
+from types import FrameType
+from typing import Any
+
+from ..sql.classify import StatementKind, classify
+from ..sql.lexer import significant
+from ..sql.names import folded
+from ..sql.references import Sort, references
+from ..sql.target import name_of_target
+
+_PACKAGE = "duckraft."
+_TAKES_TABLES = re.compile(r"(?i)from|using|table|pivot|desc|summarize|show|copy")
+_NAME = re.compile(r"[^\W\d]\w*")
+_REMEMBERED_CHARACTERS = 4096
+_CHANGES = frozenset(
+    {
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
+        *(StatementKind.TRUNCATE, StatementKind.COPY_FROM),
+    }
+)
+_READ_NOTHING = frozenset(
+    {StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT, StatementKind.ACCESS, StatementKind.LOCK}
+)
+_READ_AGAIN = (
+    *(("pandas", "DataFrame"), ("polars", "DataFrame"), ("polars", "LazyFrame")),
+    *(("pyarrow", "Table"), ("pyarrow", "RecordBatch"), ("pyarrow.dataset", "Dataset")),
+)
+_NEVER_FRAMES = frozenset({type(None), bool, int, float, str, bytes, type, type(sys), type(len)})
+
+
+def named_in(sql: str) -> dict[str, Any]:
+    """The frames and relations among the caller's variables that a text names as tables: locals, then globals."""
+    words = _words(sql) if len(sql) <= _REMEMBERED_CHARACTERS else _words.__wrapped__(sql)
+    found = callers(words) if words else {}
+    return {name: found[name] for name in sources(sql) if name in found} if found else found
+
+
+def callers(names: Iterable[str]) -> dict[str, Any]:
+    """Those of the caller's variables of these names that are frames or relations."""
+    frame = _caller()
+    if frame is None:
+        return {}
+    code, shared = frame.f_code, frame.f_globals
+    # Asking a function for its locals copies them all.
+    is_function = code.co_flags & inspect.CO_OPTIMIZED
+    own = code.co_varnames + code.co_cellvars + code.co_freevars if is_function else frame.f_locals
+    found = {}
+    for name in names:
+        value = frame.f_locals.get(name) if name in own else None
+        if not _is_source(value):
+            value = shared.get(name)
+            if not _is_source(value):
+                continue
+        found[name] = value
+    return found
+
+
+def sources(sql: str) -> list[str]:
+    """The names without a schema by which a statement reads, as they are written."""
+    kind = classify(sql).kind
+    if kind in _READ_NOTHING:
+        return []
+    lexemes = significant(sql)
+    names = [
+        one
+        for one in references(lexemes).names
+        if one.sort is Sort.RELATION and len(one.name) == 1 and not one.is_parent
+    ]
+    target = name_of_target(sql) or ("",)
+    if kind in _CHANGES:
+        names = [one for one in names if (folded(one.name[0]),) != tuple(map(folded, target))]
+    elif kind is StatementKind.CREATE_TABLE and names and names[0].name == target:
+        names = names[1:]
+    return list(dict.fromkeys(one.name[0] for one in names))
+
+
+def is_relation(value: object) -> bool:
+    """Whether it is one of duckraft's lazy relations."""
+    return hasattr(type(value), "_as_query")
+
+
+def is_frame(value: object) -> bool:
+    """Whether DuckDB can read it as a table."""
+    return (
+        can_be_read_again(value)
+        or _is_a(value, "pyarrow.dataset", "Scanner")
+        or (hasattr(type(value), "__arrow_c_stream__") and not is_relation(value))
+    )
+
+
+def can_be_read_again(value: object) -> bool:
+    """Whether it is a frame that is known to give its rows each time it is read."""
+    if isinstance(value, dict | list):
+        columns = value.values() if isinstance(value, dict) else value
+        return bool(columns) and all(_is_a(column, "numpy", "ndarray") for column in columns)
+    return _is_a(value, "numpy", "ndarray") or any(_is_a(value, *kind) for kind in _READ_AGAIN)
+
+
+def _is_source(value: object) -> bool:
+    return type(value) not in _NEVER_FRAMES and (is_relation(value) or is_frame(value))
+
+
+def _is_a(value: object, module: str, name: str) -> bool:
+    """Without importing anything: nothing is of a class that was not loaded."""
+    kind = getattr(sys.modules.get(module), name, None)
+    return kind is not None and isinstance(value, kind)
+
+
+@lru_cache(maxsize=1024)
+def _words(sql: str) -> frozenset[str]:
+    """All that may be the name of a table in a text, and more."""
+    first = _TAKES_TABLES.search(sql)
+    return frozenset(_NAME.findall(sql, first.end())) if first else frozenset()
+
+
+def _caller() -> FrameType | None:
+    """The innermost frame that is not duckraft's."""
+    frame = inspect.currentframe()
+    while frame is not None and f"{frame.f_globals.get('__name__')}.".startswith(_PACKAGE):
+        frame = frame.f_back
+    return frame

@@ -1,0 +1,41 @@
+"""A DuckDB without tables that a process has for turning frames into rows, and rows into frames.
+
+So values are what DuckDB's own client makes of them, also where the database is on a server.
+Leaves to others: what is converted (`results/frames.py`, `dbapi/lending.py`).
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from functools import cache, lru_cache
+from typing import TYPE_CHECKING
+
+from ..types import Column, quote_identifier
+from . import duck
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+
+@contextmanager
+def converter() -> Iterator[duck.Connection]:
+    """A connection to it, for one block and one thread. Raises errors.Error."""
+    with closing(_instance(os.getpid()).cursor()) as connection:
+        yield connection
+
+
+@cache
+def _instance(process: int) -> duck.Connection:  # noqa: ARG001  (a forked child needs its own)
+    return duck.open_instance()
+
+
+@lru_cache(maxsize=256)
+def exported_schema(columns: tuple[Column, ...]) -> pa.Schema:
+    """The Arrow schema that DuckDB's client exports for columns. Raises errors.Error."""
+    nulls = ", ".join(f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in columns)
+    with converter() as connection:
+        relation = duck.relation(connection, f"SELECT {nulls}", None)
+        with duck.open_export(connection, relation, 1) as reader:
+            return reader.schema

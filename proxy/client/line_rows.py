@@ -1,0 +1,133 @@
+"""The rows of one statement, as they come from a server: as values, or as Arrow.
+
+Rows that the server holds are asked for when somebody wants them, and in the form that is wanted.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from duckraft.engine.errors import Error, InterfaceError
+from duckraft.engine.types import Column, Row
+
+from ..lines.requests import MAX_ROWS_PER_LINE, PLAIN
+from ..lines.rows import row_decoder
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from duckraft.engine.results.arrow import ArrowRows
+
+    from .session import RemoteSession
+
+_OF_BATCHES = (Column("batch", "VARCHAR"),)
+
+
+class LineRows:
+    """A `RowSource` over the lines of one statement."""
+
+    def __init__(self, session: RemoteSession, columns: tuple[Column, ...]) -> None:
+        self._session = session
+        self._decoder = row_decoder(columns)
+        self._ready: list[Row] = []
+        self._next = 0
+        self._is_over = False
+        self._is_held = False
+        """Whether the server waits to be asked for the rest."""
+
+    def fetchmany(self, size: int) -> list[Row]:
+        """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
+        while self._next >= len(self._ready):
+            if self._is_over:
+                return []
+            self._load()
+        if self._next == 0 and size >= len(self._ready):
+            rows, self._ready = self._ready, []
+            return rows
+        rows = self._ready[self._next : self._next + size]
+        self._next += len(rows)
+        return rows
+
+    def fetchall(self) -> list[Row]:
+        """All rows that are left. Raises errors.Error."""
+        rows: list[Row] = []
+        while more := self.fetchmany(MAX_ROWS_PER_LINE):
+            rows += more
+        return rows
+
+    def arrow(self, schema: str) -> ArrowRows:
+        """The rows behind a header that has this schema."""
+        from duckraft.engine.results.arrow import ArrowRows  # Late: these need Arrow.
+
+        from ..lines.batches import read_batches, read_schema
+
+        def batches() -> Iterator[pa.RecordBatch]:
+            while found := self.fetchmany(1):
+                yield from read_batches(found[0][0])
+
+        self._decoder = row_decoder(_OF_BATCHES)
+        return ArrowRows(read_schema(schema), batches(), self.abandon, waits=True)
+
+    def held_arrow(self) -> ArrowRows | None:
+        """The rows that are left as Arrow, if the server holds all of them. Raises errors.Error."""
+        if not (self._is_over or self._is_held or self._next < len(self._ready)):
+            self._load()
+        if not self._is_held or self._next < len(self._ready):
+            return None
+        return self.arrow(self._fetch({"arrow": PLAIN})["schema"])
+
+    def abandon(self) -> None:
+        """Nobody wants the rest. It may be called when garbage is collected, so it waits for nothing."""
+        self._ready, self._next = [], 0
+        if not self._is_over:
+            self._session._abandon()
+
+    def drain(self) -> None:
+        """Read up to the end, which nobody wants."""
+        session = self._session
+        session.cancel()
+        try:
+            while not (self._is_over or self._is_held):
+                self._load(skips_rows=True)
+        except Error:
+            if session.closed:
+                raise
+        self._ready, self._is_over = [], True
+        session._running = session._rows = None
+
+    def _load(self, *, skips_rows: bool = False) -> None:
+        """Read one more line."""
+        session = self._session
+        if self._is_held:
+            self._fetch({"rows_per_line": MAX_ROWS_PER_LINE})
+        line = self._line(skips_rows=skips_rows)
+        if not isinstance(line, dict):
+            self._ready, self._next = self._decoder.rows(line), 0
+        elif isinstance(line.get("end"), dict) and line["end"].get("held"):
+            self._is_held = True
+            session.transaction_state = str(line["end"]["transaction"])
+        elif "columns" not in line:  # Else that of a fetch whose caller was interrupted.
+            self._is_over = True
+            session._ended(line)
+
+    def _fetch(self, wishes: dict[str, Any]) -> Any:
+        """Ask for the rows that are held: the header that comes before them."""
+        self._check_is_current()
+        self._is_held = False
+        request = {"fetch": True, "id": self._session._running, **wishes}
+        self._session._send(json.dumps(request).encode() + b"\n")
+        return self._line()
+
+    def _line(self, *, skips_rows: bool = False) -> Any:
+        self._check_is_current()
+        try:
+            return self._session._read(skips_rows=skips_rows)
+        except Error:
+            self._is_over = True
+            raise
+
+    def _check_is_current(self) -> None:
+        if self._session._rows is not self:
+            raise InterfaceError("the session was closed")

@@ -1,0 +1,34 @@
+"""A connection to a new database in each kind of place."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+
+from duckraft.engine.database import Database
+from duckraft.engine.dbapi import Connection
+from duckraft.proxy.client import connect_remote
+from duckraft.proxy.lines.connection import LinesConnection
+from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.two_nodes import two_nodes
+from tests.proxy.serving import serving
+
+PLACES = ("embedded", "server", "replica", "groups")
+"""The last two are reached by a server as well."""
+
+
+@contextmanager
+def connected(place: str) -> Iterator[Connection]:
+    with ExitStack() as stack:
+        if place == "replica":
+            database = stack.enter_context(two_nodes()).database
+        else:
+            groups = {
+                name: stack.enter_context(Database.open(shards=1)) for name in "ab" if place == "groups"
+            }
+            database = stack.enter_context(Database.open(shards=2))
+            database.gateway.groups = InProcess(groups) if groups else None
+        if place != "embedded":
+            port = stack.enter_context(serving(database, LinesConnection)).port
+            database = stack.enter_context(connect_remote(f"duckraft://127.0.0.1:{port}"))
+        yield stack.enter_context(closing(Connection(database, owns=False)))
