@@ -27,8 +27,8 @@ from .planner.costs import Step, StepState
 from .results.opening import Always, WantsArrow
 from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
-from .running import borrowing, dispatch
-from .running.changing import temporary
+from .running import dispatch
+from .running.changing import borrowing, temporary
 from .running.changing.handing_in import handed_in
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context

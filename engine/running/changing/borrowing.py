@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ..sql.names import folded
-from ..storage import duck
-from .changing.temporary import keep_up
-from .context import Context
+from ...sql.names import folded
+from ...storage import duck
+from ..context import Context
+from .temporary import keep_up
 
 
 def borrow(context: Context, name: str, frame: object) -> None:
