@@ -9,13 +9,14 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+from pathlib import Path
 from typing import Any
 
 from tests.clients.programs import environment, missing, program
 
 _PROGRAM = """
 import importlib.util, json, pathlib, sys, duckdb
-connection = duckdb.connect(config={"autoinstall_known_extensions": False})
+connection = duckdb.connect(sys.argv[1], config={"autoinstall_known_extensions": False})
 connection.execute("SET enable_progress_bar = false")
 for name in ("httpfs", "quack"):
     package = importlib.util.find_spec(f"duckdb_extension_{name}").submodule_search_locations[0]
@@ -39,11 +40,11 @@ def python() -> str:
 
 
 class RealDuckDB:
-    """Until the block ends."""
+    """Until the block ends. path: of its database."""
 
-    def __init__(self) -> None:
+    def __init__(self, path: Path | str = ":memory:") -> None:
         self._process = subprocess.Popen(
-            [python(), "-I", "-c", _PROGRAM],
+            [python(), "-I", "-c", _PROGRAM, str(path)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
