@@ -94,7 +94,9 @@ class Context:
         """Plans of which DuckDB was found to take the texts, by their queries."""
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False
-        self.has_own_state = False
+        self._has_own_state = False
+        self.borrowed: frozenset[str] = frozenset()
+        """The folded names of the temporary views that are frames of the program."""
         self.temporaries: frozenset[str] = frozenset()
         """The folded names of its temporary tables and views."""
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
@@ -147,6 +149,15 @@ class Context:
         self.at_primary.give_up()
         if self.group_sessions is not None:
             self.group_sessions.give_up()
+
+    @property
+    def has_own_state(self) -> bool:
+        """Once it has made something, for good; for what it has borrowed, until that is given back."""
+        return self._has_own_state or bool(self.borrowed)
+
+    @has_own_state.setter
+    def has_own_state(self, value: bool) -> None:
+        self._has_own_state = value
 
     @property
     def wants_returned(self) -> WantsArrow | None:
