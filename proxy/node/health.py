@@ -50,8 +50,8 @@ class Health:
 
     def state(self, status: Status, *, is_full: bool) -> tuple[int, tuple[str, ...]]:
         """From 0, of no use, to 100; and what is wrong. is_full: whether the replica waits for room on its disk."""
-        ailments = list(self._outside)
-        if self._asked_s is not None and time.monotonic() - self._asked_s > SLOW_S:
+        ailments, asked_s = list(self._outside), self._asked_s  # Once: the answer may come at any moment.
+        if asked_s is not None and time.monotonic() - asked_s > SLOW_S:
             ailments.append((80, "the database or its disk does not answer"))
         elif (error := self._answer) is not None:
             ailments.append((80, f"the database answers with errors: {error.message}"))
