@@ -14,7 +14,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, overload
@@ -44,12 +44,16 @@ class Reach(Protocol):
 class _Road(Protocol):
     """One way to the rows of a partition."""
 
+    @property
+    def ticket(self) -> str:
+        """What it asks for, which no road of another partition does."""
+        ...
+
     def batches(self) -> Generator[pa.RecordBatch]:
         """All of them. Raises errors.Error."""
         ...
 
 
-@dataclass(frozen=True, slots=True)
 class Partition:
     """A part of the rows of a query.
 
@@ -58,13 +62,23 @@ class Partition:
     without a cluster. schema: of its rows.
     """
 
-    shard: int | None
-    group: str | None
-    node: str | None
-    schema: pa.Schema = field(repr=False)
-    _roads: tuple[_Road, ...] = field(repr=False)
-    _connection: Connection | None = field(repr=False, compare=False)
-    """Whose session keeps the rows: it must not be collected as garbage while a part is around."""
+    # No dataclass: Dask would take it apart, connection and all.
+    def __init__(
+        self,
+        shard: int | None,
+        group: str | None,
+        node: str | None,
+        schema: pa.Schema,
+        roads: Sequence[_Road],
+        connection: Connection | None = None,
+    ) -> None:
+        self.shard = shard
+        self.group = group
+        self.node = node
+        self.schema = schema
+        self._roads = roads
+        self._connection = connection
+        """Whose session keeps the rows: it must not be collected as garbage while a part is around."""
 
     def batches(self) -> Iterator[pa.RecordBatch]:
         """The rows as they come, in bounded memory. Raises errors.Error, also if their node is lost after the first."""
@@ -99,7 +113,13 @@ class Partition:
         return self.to_arrow_reader().__arrow_c_stream__(requested_schema)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Partition, (self.shard, self.group, self.node, self.schema, self._roads, None)
+        return Partition, (self.shard, self.group, self.node, self.schema, self._roads)
+
+    def __dask_tokenize__(self) -> str:
+        return self._roads[0].ticket
+
+    def __repr__(self) -> str:
+        return f"Partition(shard={self.shard}, group={self.group!r}, node={self.node!r})"
 
     def _is_final(self, road: _Road, error: OperationalError) -> bool:
         return road is self._roads[-1] or isinstance(error, QueryCanceledError)
@@ -126,9 +146,7 @@ class Partitions(Sequence[Partition]):
                 roads = [_InProcess(database, tickets[0], self.schema, RowFiles(Path(directory)))]
             else:
                 roads = _roads(database.reach(), addresses, tickets)
-            self._parts.append(
-                Partition(shard, group, nodes[0] or None, self.schema, tuple(roads), connection)
-            )
+            self._parts.append(Partition(shard, group, nodes[0] or None, self.schema, roads, connection))
 
     def __len__(self) -> int:
         return len(self._parts)
@@ -191,10 +209,10 @@ class _AtServer:
 @dataclass(frozen=True, slots=True)
 class _InFile:
     files: RowFiles
-    name: str
+    ticket: str
 
     def batches(self) -> Generator[pa.RecordBatch]:
-        yield from self.files.batches(self.name)
+        yield from self.files.batches(self.ticket)
 
 
 class _InProcess:
@@ -202,7 +220,7 @@ class _InProcess:
 
     def __init__(self, database: Database, ticket: str, schema: pa.Schema, files: RowFiles) -> None:
         self._database = database
-        self._ticket = ticket
+        self.ticket = ticket
         self._schema = schema
         self._files = files
         self._lock = threading.Lock()
@@ -210,7 +228,7 @@ class _InProcess:
 
     def batches(self) -> Generator[pa.RecordBatch]:
         with self._database.session() as session:
-            yield from session.execute(statement_of(Verb.READ, self._ticket), arrow=always).batches()
+            yield from session.execute(statement_of(Verb.READ, self.ticket), arrow=always).batches()
 
     def __reduce__(self) -> tuple[Any, ...]:
         with self._lock:

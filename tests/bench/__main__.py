@@ -23,6 +23,7 @@ from . import (
     nodes,
     output,
     overhead,
+    partitions,
     pgbench,
     point,
     reads,
@@ -374,6 +375,15 @@ def flood_command(
 def reads_command(context: click.Context, rounds: int, kills: bool) -> None:
     """Give three nodes another primary again and again, while clients only read."""
     context.exit(0 if reads.run(rounds, kills=kills) else 1)
+
+
+@main.command("partitions")
+@click.option("--rows", default=10_000_000, show_default=True, type=click.IntRange(min=10_000))
+@_runs
+@click.pass_context
+def partitions_command(context: click.Context, rows: int, runs: int) -> None:
+    """Ray reads four shards from three nodes, while rows go from shard to shard."""
+    context.exit(0 if partitions.run(rows, runs) else 1)
 
 
 @main.command("spread")
