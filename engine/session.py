@@ -135,7 +135,7 @@ class Session:
             running.enter()
             self.context.wants_arrow = arrow
             if self._open is not None:
-                self._set_aside()
+                self.set_aside()
                 if running.error is not None:
                     raise running.error  # What was cancelled is the statement that needs the connection.
             translation = None if is_translated else self.translation(sql)
@@ -251,30 +251,30 @@ class Session:
         is_off = self.context.kept.get(kept.REPLACEMENTS) == kept.Value("false", "BOOLEAN")
         if is_off or self.transaction_state == "failed":
             return []
-        self._set_aside()
+        self.set_aside()
         temporary.keep_up(self.context)
         return self._resolving().undefined(names)
 
     def borrow(self, name: str, frame: object) -> None:
         """Have a name mean a frame of this process, as a temporary view, until `give_back`. Raises errors.Error."""
-        self._set_aside()
+        self.set_aside()
         borrowing.borrow(self.context, name, frame)
 
     def give_back(self, name: str) -> None:
         """Let go of a frame. Rows that are still to come of it are put aside first. Raises errors.Error."""
-        self._set_aside()
+        self.set_aside()
         borrowing.give_back(self.context, name)
 
     def use(self, path: SearchPath | None) -> None:
         """Have names mean what a path says, whether its schemas are there or not. Raises errors.Error."""
         if path is not self.context.search_path:
-            self._set_aside()
+            self.set_aside()
             paths.take_path(self.context, path)
 
     def _before_asking(self) -> None:
         """The catalog and the connection to the gateway are about to be asked what is there."""
         self.catch_up()
-        self._set_aside()
+        self.set_aside()
 
     def translation(self, sql: str) -> Translation | None:
         """What a text in the session's dialect is in DuckDB's; None if it runs as it stands. Raises errors.Error."""
@@ -313,7 +313,7 @@ class Session:
         from .planner.tier import Tier
 
         sql = self._as_meant(sql)
-        self._set_aside()
+        self.set_aside()
         shard = queries.known_shard(self.context, sql, parameters)
         if shard is not None:
             version = self.context.gateway.catalog.version
@@ -333,7 +333,7 @@ class Session:
             permission.check(self.context, Statement(sql))
         key = (sql, tuple(declared), self.context.gateway.catalog.version)
         if self.context.has_own_state or self.context.has_own_macros:
-            self._set_aside()  # DuckDB is asked on the connection from which its rows come.
+            self.set_aside()  # DuckDB is asked on the connection from which its rows come.
             return describe(self.context, sql, declared)
         known = self.database.descriptions.get(key)
         if known is None:
@@ -469,7 +469,7 @@ class Session:
         """Whether it is closed. Sessions of a server find out here whether that has hung up."""
         return self._closed
 
-    def _set_aside(self) -> None:
+    def set_aside(self) -> None:
         """See to it that the open result of the statement before needs no connection of the session any more.
 
         A few rows are kept in memory. Otherwise the result keeps its connection and the session takes a new one or,

@@ -34,6 +34,7 @@ from .sessions import AnySession
 Frames = Mapping[str, Any]
 """Frames and relations, by the names that a statement has for them."""
 
+NO_ROWS = " WITH NO DATA"
 _DESCRIBES = re.compile(r"(?i)\s*describe\b")
 _AS_TEXTS = re.compile(
     r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|\b(?:BIT|BIGNUM|TIME WITH TIME ZONE|VARIANT|GEOMETRY)(?=[\[,)]|$)"""
@@ -76,13 +77,14 @@ class Lender:
         statement = Statement(sql)
         _check_does_not_keep(statement, frames)
         made = folded((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
+        has_rows = _DESCRIBES.match(sql) is None and not sql.endswith(NO_ROWS)
         for name, frame in frames.items():
             place = name
             if folded(name) == made:
                 place = f"{name} of the caller"
                 sql = _reading_as(statement, name, place)
             self._lent[place] = self._is_copied(frame)
-            self._place(place, frame, has_rows=_DESCRIBES.match(sql) is None)
+            self._place(place, frame, has_rows=has_rows)
         if made is not None and statement.object_kind == "VIEW":
             self._behind[made] = frames
         return sql
@@ -169,6 +171,7 @@ def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None
     import pyarrow as pa
 
     if not variables.can_be_read_again(frame):
+        session.set_aside()  # It may be a result of this very session.
         frame = _opened(frame, has_rows=has_rows)
     with converter() as connection:
         # A view of strings takes the bytes of all others along on its way.

@@ -23,7 +23,7 @@ from ..results.row_source import BATCH_ROWS
 from ..sql.classify import StatementKind, classify
 from ..sql.split import several_statements
 from ..types import Parameters
-from .lending import Frames, Lender, no_frame
+from .lending import NO_ROWS, Frames, Lender, no_frame
 from .sessions import AnySession
 from .variables import is_frame, is_relation
 
@@ -90,11 +90,13 @@ class Runner:
         """Insert the rows of a frame into a table, whose name is SQL: how many. Raises errors.Error."""
         return self.fill(f"INSERT INTO {table}{' BY NAME' if by_name else ''}", frame)
 
-    def fill(self, head: str, frame: object) -> int:
+    def fill(self, head: str, frame: object, *, has_rows: bool = True) -> int:
         """Run a statement that ends with a query of the rows of a frame: how many. Raises errors.Error."""
         if not (is_frame(frame) or is_relation(frame)):
             raise no_frame(frame)
-        return self.run(f"{head} FROM {_FILLING}", None, [], {_FILLING: frame}).rowcount
+        return self.run(
+            f"{head} FROM {_FILLING}{'' if has_rows else NO_ROWS}", None, [], {_FILLING: frame}
+        ).rowcount
 
     def run(
         self,

@@ -44,6 +44,10 @@ class AnySession(Protocol):
         """Those of some names that may be given to frames: no table or view has them. Raises errors.Error."""
         ...
 
+    def set_aside(self) -> None:
+        """Have the rows that are left of the last statement wait where the next one does not disturb them."""
+        ...
+
     def take_notices(self) -> list[Notice]:
         """What there is to tell about the statements that succeeded since the last call."""
         ...

@@ -10,7 +10,7 @@ from __future__ import annotations
 import inspect
 import re
 import sys
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from functools import lru_cache
 from types import FrameType
 from typing import Any
@@ -21,10 +21,12 @@ from ..sql.names import folded
 from ..sql.references import Sort, references
 from ..sql.target import name_of_target
 
-_PACKAGE = "duckraft."
-_TAKES_TABLES = re.compile(r"(?i)from|using|table|pivot|desc|summarize|show|copy")
+_BEFORE_TABLES = ("from", "using", "table", "pivot", "desc", "summarize", "show", "copy")
+_PLAIN_ROWS = re.compile(
+    r"(?i)(?P<head>\s*insert\s[^']*?\bvalues\b)(?:[\s\d.,+()?$;-]++(?<!--)|'[^'\\]*+'|null|true|false)*+"
+)
 _NAME = re.compile(r"[^\W\d]\w*")
-_REMEMBERED_CHARACTERS = 4096
+_SHORT_CHARACTERS = 1024
 _CHANGES = frozenset(
     {
         *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
@@ -43,7 +45,7 @@ _NEVER_FRAMES = frozenset({type(None), bool, int, float, str, bytes, type, type(
 
 def named_in(sql: str) -> dict[str, Any]:
     """The frames and relations among the caller's variables that a text names as tables: locals, then globals."""
-    words = _words(sql) if len(sql) <= _REMEMBERED_CHARACTERS else _words.__wrapped__(sql)
+    words = _words(sql) if len(sql) <= _SHORT_CHARACTERS else _variables_in(sql)
     found = callers(words) if words else {}
     return {name: found[name] for name in sources(sql) if name in found} if found else found
 
@@ -53,12 +55,10 @@ def callers(names: Iterable[str]) -> dict[str, Any]:
     frame = _caller()
     if frame is None:
         return {}
-    code, shared = frame.f_code, frame.f_globals
-    # Asking a function for its locals copies them all.
-    is_function = code.co_flags & inspect.CO_OPTIMIZED
-    own = code.co_varnames + code.co_cellvars + code.co_freevars if is_function else frame.f_locals
-    found = {}
+    own, shared, found = _local_names(frame), frame.f_globals, {}
     for name in names:
+        if name not in own and name not in shared:
+            continue
         value = frame.f_locals.get(name) if name in own else None
         if not _is_source(value):
             value = shared.get(name)
@@ -122,13 +122,41 @@ def _is_a(value: object, module: str, name: str) -> bool:
 @lru_cache(maxsize=1024)
 def _words(sql: str) -> frozenset[str]:
     """All that may be the name of a table in a text, and more."""
-    first = _TAKES_TABLES.search(sql)
-    return frozenset(_NAME.findall(sql, first.end())) if first else frozenset()
+    lowered = sql.lower()
+    starts = [lowered.find(word) for word in _BEFORE_TABLES if word in lowered]
+    if not starts:
+        return frozenset()
+    return frozenset(_NAME.findall(sql, min(starts) if len(lowered) == len(sql) else 0))
+
+
+def _variables_in(sql: str) -> list[str]:
+    """As `_words`, for a long text: there are fewer variables than words, and most such texts are rows of VALUES."""
+    frame = _caller()
+    if frame is None:
+        return []
+    names = [name for name in callers([*_local_names(frame), *frame.f_globals]) if name in sql]
+    rows = _PLAIN_ROWS.match(sql) if names else None
+    if rows is None:
+        return names
+    around = _words.__wrapped__(f"{rows['head']} {sql[rows.end() :]}")
+    return [name for name in names if name in around]
+
+
+def _local_names(frame: FrameType) -> Collection[str]:
+    """Without asking a function for its locals, which copies them all."""
+    code = frame.f_code
+    is_function = code.co_flags & inspect.CO_OPTIMIZED
+    return code.co_varnames + code.co_cellvars + code.co_freevars if is_function else frame.f_locals
 
 
 def _caller() -> FrameType | None:
     """The innermost frame that is not duckraft's."""
     frame = inspect.currentframe()
-    while frame is not None and f"{frame.f_globals.get('__name__')}.".startswith(_PACKAGE):
+    while frame is not None and _is_ours(frame.f_globals.get("__name__")):
         frame = frame.f_back
     return frame
+
+
+@lru_cache(maxsize=256)
+def _is_ours(module: str | None) -> bool:
+    return str(module).partition(".")[0] == "duckraft"

@@ -89,7 +89,7 @@ class RemoteSession:
         request = {**self._wishes(arrow), "sql": single_statement(sql) if ";" in sql else sql}
         if parameters is not None:
             request["params"] = _parameters(parameters)
-        self._set_aside()
+        self.set_aside()
         identifier = next(self._numbers)
         line = json.dumps({**request, "id": identifier, "rows_per_line": MAX_ROWS_PER_LINE}).encode() + b"\n"
         if 0 < self._wire.max_line_bytes < len(line):
@@ -155,7 +155,7 @@ class RemoteSession:
             raise InterfaceError("the session is closed")
         if not self._wire.takes_arrow:
             return []
-        self._set_aside()
+        self.set_aside()
         identifier = self._unread = next(self._numbers)
         self._send(json.dumps({"undefined": list(names), "id": identifier}).encode() + b"\n")
         try:
@@ -222,7 +222,7 @@ class RemoteSession:
         """Find out whether the server is there. Raises OperationalError (08006)."""
         if self._closed:
             raise InterfaceError("the session is closed")
-        self._set_aside()
+        self.set_aside()
         self._send(b'{"ping":true}\n')
         if "pong" not in self._reply():
             raise self._broken("a ping was answered by something else")
@@ -300,7 +300,7 @@ class RemoteSession:
                 Notice(one["message"], one["sqlstate"], one.get("detail"), one.get("hint"), severity)
             )
 
-    def _set_aside(self) -> None:
+    def set_aside(self) -> None:
         """See to it that no rows of an earlier statement are still to come."""
         while self._unread is not None:
             self._pass_over(self._unread)

@@ -178,7 +178,7 @@ class NodeSession(RemoteSession):
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
         """Send some rows ahead: the next statement reads all of them as the table HANDED_IN. None: forget them."""
         if rows is None:
-            self._set_aside()  # Else both ends might wait for the other one to read.
+            self.set_aside()  # Else both ends might wait for the other one to read.
         self._send(requests.rows_line(b"" if rows is None else arrow_rows([rows]).data))
 
     def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:

@@ -9,6 +9,7 @@ Only names, types and a few forms that DuckDB's grammar lacks change; everything
     OPERATOR(pg_catalog.~), COLLATE pg_catalog."default"
     tags = '{a,b}', where tags is the catalog's   lists as DuckDB writes them
     public.t, SCHEMA public                       `main`, unless there is a schema of this name
+    pg_temp.t                                     `temp`
     duckraft.public.t                             the same without the name of the database
 
 Leaves to others: forms of PostgreSQL's that are not about names (`forms.py`, `arrays.py`, `renamed_functions.py`,
@@ -161,6 +162,9 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
         yield from _implied(lexemes, index + 2, meaning)
         yield from _qualified(lexemes, index, name)
         return index + 3
+    if name == "pg_temp" and follows == ".":
+        yield Edit(lexeme.start, lexeme.end, "temp")
+        return index + 1
     if name == HOME and not meaning.has_public and (follows == "." or _is_schema(lexemes, index)):
         yield Edit(lexeme.start, lexeme.end, "main")
         return index + 1

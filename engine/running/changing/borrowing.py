@@ -13,7 +13,7 @@ def borrow(context: Context, name: str, frame: object) -> None:
     keep_up(context)
     context.connections.transactions.check_usable()
     duck.guarded(lambda: context.connections.gateway.register(name, frame))
-    context.has_own_state = True
+    context.borrowed |= {folded(name)}
     context.temporaries |= {folded(name)}
     _note_transaction(context)
 
@@ -22,6 +22,7 @@ def give_back(context: Context, name: str) -> None:
     """Undo that. Raises errors.Error."""
     keep_up(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
+    context.borrowed -= {folded(name)}
     context.temporaries -= {folded(name)}
     _note_transaction(context)
 

@@ -246,6 +246,8 @@ def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
 
 def home_of(state: ClientState, name: tuple[str, ...]) -> tuple[str, ...]:
     """The name as the engine knows it: without the database, and PostgreSQL's schema `public` is `main`."""
+    if len(name) == 2 and name[0].lower() == "pg_temp":
+        return ("temp", name[1])
     if len(name) > 2 and name[0].lower() == state.session.context.gateway.name.lower():
         name = name[1:]
     if (

@@ -242,6 +242,20 @@ def test_a_stream_can_be_named_twice(reading: Connection) -> None:
     assert reading.execute("SELECT count(*) FROM rows a, rows b").fetchall() == [(9,)]
 
 
+def test_rows_of_the_same_connection_can_be_registered(reading: Connection) -> None:
+    reading._runner.register("earlier", reading.execute("FROM range(100000)").to_arrow_reader())
+    assert reading.execute("SELECT count(DISTINCT range) FROM earlier").fetchall() == [(100_000,)]
+
+
+@pytest.mark.parametrize("last", ["('from df')", "((SELECT max(name) FROM df))"])
+def test_a_frame_is_found_in_a_long_text(reading: Connection, last: str) -> None:
+    df = ARROW  # noqa: F841
+    reading.execute("CREATE OR REPLACE TABLE texts (text VARCHAR)")
+    reading.execute("INSERT INTO texts VALUES " + "('a df'), " * 200 + last)
+    found = reading.execute("SELECT max(text) FROM texts").fetchall()
+    assert found == [("z" if "SELECT" in last else "from df",)]
+
+
 def test_variables_can_be_switched_off(reading: Connection) -> None:
     with closing(reading.duplicate()) as connection:
         assert not connection.execute("SET python_enable_replacements = false").messages
@@ -273,6 +287,7 @@ def test_the_session_lets_go_of_a_frame() -> None:
         gc.collect()
         locals()  # Else Python keeps what it saw the last time.
         assert watched() is None
+        assert not connection.session.context.has_own_state
 
 
 def test_the_log_has_the_rows(tmp_path: Path) -> None:
