@@ -233,7 +233,8 @@ class Server:
         """
         places = self.limits.connections + is_superuser * SUPERUSER_PLACES
         with self._lock:
-            if connection.is_limited and not connection.has_place:
+            # One that has left while it logged in would never give its place back.
+            if connection.is_limited and not connection.has_place and not connection.lost:
                 if self._places >= places and not self._free_place():
                     return self._too_many()
                 self._places += 1

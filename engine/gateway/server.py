@@ -15,7 +15,7 @@ from typing import Protocol
 class Listener:
     """Where clients connect, and what those that came there have done since the server began.
 
-    protocol: `postgres`, `lines` or `http`. address: `host:port` or `unix:path`. tls: `off`, `offered` or `required`.
+    protocol: such as `postgres` or `http`. address: `host:port` or `unix:path`. tls: `off`, `offered` or `required`.
     connections: open now. accepted, refused: connections so far, and those that were turned away (too many clients,
     a failed log-in). statements, errors: so far. received_bytes, sent_bytes: so far.
     """

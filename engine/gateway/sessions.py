@@ -21,7 +21,7 @@ from ..transactions.transaction import State, Transaction
 class Client:
     """Who a session works for. Without arguments: the program that embeds the database, which may do everything.
 
-    user: the role that has logged in; empty where there are no users. protocol: `embedded`, `postgres` or `lines`.
+    user: the role that has logged in; empty where there are no users. protocol: `embedded`, or that of a listener.
     address: where it comes from, such as `127.0.0.1:50412`; empty for this process. application: what it says it is.
     node: the node of the cluster that it is connected to, if that is another one and sends on what changes something.
     identity: that of the role when it logged in; a later one of the same name is somebody else. is_reader:

@@ -109,7 +109,7 @@ TABLES = (
             Shown("happened_at", "TIMESTAMPTZ", "when"),
             Shown("event", "VARCHAR", "`statement`, `log-in` or `refused`"),
             Shown("user_name", "VARCHAR", "who; `NULL` without users"),
-            Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines` or `http`"),
+            Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines`, `quack` or `http`"),
             Shown("address", "VARCHAR", "of the client"),
             Shown("application", "VARCHAR", "as the client calls itself"),
             Shown("session", "VARCHAR", "the session"),

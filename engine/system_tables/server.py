@@ -64,7 +64,7 @@ TABLES = (
         "stats",
         "What each listener of the server has done since the server began; empty where none runs.",
         (
-            Shown("protocol", "VARCHAR", "`postgres`, `lines` or `http`"),
+            Shown("protocol", "VARCHAR", "`postgres`, `lines`, `quack` or `http`"),
             Shown("address", "VARCHAR", "where clients connect: `host:port` or `unix:path`"),
             Shown("tls", "VARCHAR", "`off`, `offered` or `required`"),
             Shown("connections", "BIGINT", "that are open now"),

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 _COLUMNS = (
     Shown("session", "VARCHAR", "what `CANCEL SESSION` and `KILL SESSION` take"),
     Shown("user_name", "VARCHAR", "who has logged in; `NULL` without users"),
-    Shown("protocol", "VARCHAR", "`embedded`, `postgres` or `lines`"),
+    Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines` or `quack`"),
     Shown("address", "VARCHAR", "of the client; `NULL` for the program that embeds the database"),
     Shown("application", "VARCHAR", "as the client calls itself"),
     Shown(

@@ -45,13 +45,8 @@ class ClientCatalog:
     def answer(self, sql: str) -> Result | None:
         """The result of one of the questions that a client asks by itself; None for another statement."""
         if _ASKS_TABLES.match(sql):
-            relations = self._tables_and_views()
-        elif _ASKS_SCHEMAS.match(sql):
-            relations = self._schemas()
-        else:
-            return None
-        text = _FUNCTION.sub(lambda call: relations.get(call[1], call[0]), sql)
-        return self._session.execute(text, written=sql)
+            return self._list_tables(sql)
+        return self._over(sql, self._schemas()) if _ASKS_SCHEMAS.match(sql) else None
 
     def find(self, name: Sequence[str]) -> ToldTable | None:
         """The table that a client means by a name, if it was told one. Version 1 leaves schemas out."""
@@ -105,7 +100,7 @@ class ClientCatalog:
         columns = "oid, current_database() AS database_name, schema_name, NULL::BIGINT AS parent_schema_oid"
         return {"schemas": _relation(columns, "oid, schema_name", names)}
 
-    def _tables_and_views(self) -> dict[str, str]:
+    def _list_tables(self, sql: str) -> Result:
         self._session.catch_up()
         mark = self._session.database.catalog.version
         tables = read_tables(self._session, self._version)
@@ -117,14 +112,24 @@ class ClientCatalog:
             counts = Counter(name for _, name in tables)
             namesakes = [key for key in tables if counts[key[1]] > 1 and key[0] != "main"]
             views += [(table.schema, table.name) for table in map(tables.pop, namesakes)]
-        self._told = tables
         self._current = {key: (mark, table) for key, table in tables.items()}
         texts = [(table.schema, table.name, table.sql) for table in tables.values()]
         columns = "current_database() AS database_name, *"
-        return {
+        relations = {
             "tables": _relation(columns, "schema_oid, schema_name, table_name, sql", texts),
             "views": _relation(columns, "schema_oid, schema_name, view_name", views),
         }
+        result = self._over(sql, relations)
+        rows = result.fetchall()
+        answered = {row[1] for row in rows}  # It may have asked for some only.
+        kept = {key: table for key, table in self._told.items() if key in tables}
+        self._told = kept | {key: table for key, table in tables.items() if table.sql in answered}
+        return Result(result.columns, result.tag, rows=rows)
+
+    def _over(self, sql: str, relations: dict[str, str]) -> Result:
+        """Run a query with relations in the place of `duckdb_tables()` and its like, by their last words."""
+        text = _FUNCTION.sub(lambda call: relations.get(call[1], call[0]), sql)
+        return self._session.execute(text, written=sql)
 
     def _ask(self, sql: str) -> list[tuple[str, ...]]:
         return self._session.execute(sql, written=sql).fetchall()

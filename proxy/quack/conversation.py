@@ -49,6 +49,7 @@ class Query(Purpose):
     streams: dict[str, Stream] = field(default_factory=dict)
     arrived: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when all streams have ended, or never will."""
+    has_given_rows: bool = False
     failure: Exception | None = None
 
 
@@ -106,7 +107,7 @@ class Conversation:
             case wire.CancelRequest(uuid):
                 for key, query in self._queries.items():
                     if uuid in (0, key):
-                        self._cancel(query)
+                        self._cancel(query, is_meant=not uuid)
             case wire.Acknowledgement(uuid) if uuid in self._queries:
                 batches = self._queries[uuid].batches
                 batches.acknowledge(batches.count)
@@ -137,6 +138,7 @@ class Conversation:
         finally:
             if not is_fetched:
                 self._queries.pop(key, None)
+        query.has_given_rows = bool(chunks)
         if rows.is_over:
             query.batches.add([], is_last=True)
         else:
@@ -148,8 +150,9 @@ class Conversation:
         if key in self._queries:
             self._close(self._queries.pop(key), result_closed())
         for query in self._queries.values():
-            # Version 1 does not say when it wants no more rows, nor version 3 that the last have come.
-            if query.batches.is_done or (self.version == 1 and query.rows is not None):
+            if query.batches.is_done:  # No client acknowledges the last ones. It may still ask for the end.
+                query.batches.acknowledge(query.batches.count)
+            elif self.version == 1 and query.rows is not None:  # It does not say when it has rows enough.
                 self._close(query, result_closed())
         if len(self._queries) >= MOST_OPEN:
             done = (old for old, query in self._queries.items() if query.batches.is_done)
@@ -177,7 +180,7 @@ class Conversation:
         except asyncio.CancelledError:  # Its socket is gone.
             is_commit = request.sql.strip("; \n").upper() == "COMMIT"
             if not is_commit:
-                self._cancel(query)
+                self._cancel(query, is_meant=True)
             outcome.add_done_callback(lambda _: self._note_unheard(query, outcome.exception(), is_commit))
             raise
 
@@ -208,6 +211,7 @@ class Conversation:
             # A client acknowledges the batch that it asks for, if that is the count of its INSERT.
             batches.acknowledge(min(request.ack_index, request.batch_index - 1))
             index, chunks = request.batch_index, await batches.numbered(request.batch_index)
+        query.has_given_rows = True
         return (
             wire.FetchResponse(chunks, index) if chunks else wire.FetchResponse(total_batches=batches.count)
         )
@@ -218,7 +222,8 @@ class Conversation:
         self, query: Query, sql: str, calls: Sequence[Call]
     ) -> tuple[list[LogicalType], list[str]]:
         directory = self.attachment.served.database.gateway.scratch.path
-        query.streams = {call.stream_id: Stream(call.row, directory) for call in calls}
+        rows = {call.stream_id: call.row for call in calls}
+        query.streams = {stream_id: Stream(row, directory) for stream_id, row in rows.items()}
         try:
             types, names = await self.attachment.call(lambda: self._runner.describe(sql, calls), query)
         except asyncio.CancelledError:
@@ -271,14 +276,17 @@ class Conversation:
 
     # Ends.
 
-    def _cancel(self, query: Query) -> None:
-        """Have a statement end. What has run to its end all the same tells that, and not that it was cancelled."""
-        has_begun = query.rows is not None
-        if has_begun or (query.streams and not query.arrived.is_set()):
+    def _cancel(self, query: Query, *, is_meant: bool) -> None:
+        """Have a statement end. What has run to its end all the same tells that, and not that it was cancelled.
+
+        is_meant: whether somebody wants it stopped; else the client may only have rows enough.
+        """
+        if query.rows is not None or (query.streams and not query.arrived.is_set()):
             self._close(query, interrupted())
         query.is_cancelled = True
-        # A client also cancels when it has rows enough. To stop what makes the next would fail its transaction.
-        if not (has_begun and self.attachment.in_transaction):
+        # To stop what makes the next batch would fail the session's transaction, and its last statement.
+        has_others = any(one is not query and not one.batches.is_done for one in self._queries.values())
+        if is_meant or not query.has_given_rows or not (has_others or self.attachment.in_transaction):
             self.attachment.interrupt(query)
 
     def _close(self, query: Query, why: Exception) -> None:

@@ -93,11 +93,14 @@ class Rows:
         return bool(self._ahead)
 
 
-def rows_of(result: Result, version: int) -> Rows:
-    """What a client is answered for a result, which is closed with it. Raises errors.Error."""
+def rows_of(result: Result, version: int, *, is_counted: bool = False) -> Rows:
+    """What a client is answered for a result, which is closed with it. Raises errors.Error.
+
+    is_counted: whether the client was promised a count, if the result has no columns.
+    """
     if not result.columns:
         result.close()
-        if not result.tag.startswith(_COUNTING):
+        if not is_counted and not result.tag.startswith(_COUNTING):
             return success(version)
         result = Result([COUNT], result.tag, rows=[(result.rowcount,)] if result.rowcount >= 0 else [])
     try:

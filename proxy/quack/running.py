@@ -46,6 +46,8 @@ _DEFINES_TABLE = re.compile(
 _MAKES_SCHEMA = re.compile(
     r'(CREATE (?:OR REPLACE )?SCHEMA(?: +IF NOT EXISTS)? )(?:\w+|"(?:[^"]|"")+")\.(.*;)'
 )
+_OVERTAKEN = frozenset({"57P03", "55000", "40001"})
+"""What a statement fails with when its primary is lost, or its table moves."""
 _ARRIVED = quote_identifier(HANDED_IN)
 
 
@@ -90,13 +92,12 @@ class Runner:
         self._enter(StatementKind.INSERT)
         chunk = request.chunk
         name = (request.schema, request.table) if request.schema else (request.table,)
-        rows = pa.RecordBatchReader.from_batches(chunk.batch.schema, [chunk.batch])
         table = self._catalog.find(name) if request.schema else None
         if table is None:
             sql = f"INSERT INTO {'.'.join(map(quote_identifier, name))} {_arrived(chunk.types)}"
         else:
             sql = self._filling(table, chunk.types, chunk.rows, nulls_in(chunk))
-        self._send(sql, rows).close()
+        self._load(sql, lambda: pa.RecordBatchReader.from_batches(chunk.batch.schema, [chunk.batch])).close()
 
     def describe(self, sql: str, calls: Sequence[Call]) -> tuple[list[LogicalType], list[str]]:
         """Types and names of the answer to a statement whose streams are still to come."""
@@ -116,13 +117,13 @@ class Runner:
         stream = streams[calls[0].stream_id]
         if (table := self._table_filled(sql, calls)) is not None:
             text = self._filling(table, stream.types, stream.count, stream.nulls)
-            return rows_of(self._send(text, stream.reader()), self._version)
+            return rows_of(self._load(text, stream.reader), self._version)
         # Rows that are handed in can be read once, and only while the statement starts.
         with ExitStack() as made:
             names = {key: self._keep(one, at, made) for at, (key, one) in enumerate(streams.items())}
             text = _with_relations(sql, calls, [f"(FROM {names[call.stream_id]})" for call in calls])
             result = self._send(in_own_words(text))
-        return rows_of(result, self._version)
+        return rows_of(result, self._version, is_counted=True)
 
     def _keep(self, stream: Stream, number: int, made: ExitStack) -> str:
         """Put a stream into a temporary table, until `made` ends; its name."""
@@ -231,6 +232,16 @@ class Runner:
             )
         names = ", ".join(quote_identifier(column.name) for column in given)
         return f"INSERT INTO {table.full_name} ({names}) SELECT {names} FROM ({source})"
+
+    def _load(self, sql: str, rows: Callable[[], pa.RecordBatchReader]) -> Result:
+        """Run an INSERT of rows that are handed in. The engine, which has them once, cannot try that again itself."""
+        try:
+            return self._send(sql, rows())
+        except OperationalError as error:
+            is_overtaken = error.retryable and error.is_undone and error.sqlstate in _OVERTAKEN
+            if not is_overtaken or self._session.in_transaction:
+                raise
+        return self._send(sql, rows())
 
     def _send(self, sql: str, rows: pa.RecordBatchReader | None = None) -> Result:
         """Run a statement that was written here, in DuckDB's dialect whatever the session's is."""

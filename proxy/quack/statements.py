@@ -5,7 +5,7 @@
     CREATE TABLE t (…) WITH (reference = true)
     ALTER TABLE t SET (shards = 8)        ALTER TABLE t SET PARTITIONED BY (k)
 
-Promises: any other text stays as it is.
+Promises: no text changes its meaning to DuckDB, and any other stays as it is.
 Leaves to others: what the clauses mean, and what is wrong with them (`duckraft.engine.sql.clauses`).
 """
 
@@ -23,6 +23,8 @@ from duckraft.engine.types import quote_identifier
 _OPTIONS = ("shards", "colocate_with", "reference")
 _USAGE = "The options are shards = 4, colocate_with = 'table' and reference = true."
 _SCAN = re.compile(r"SELECT (NULL::BOOLEAN|#[0-9]{1,9}(?:, #[0-9]{1,9})*) FROM (.+)", re.DOTALL)
+_MAY_HAVE_PARENTHESES = re.compile(r"\AINSERT [^']*?\(VALUES |\(lambda ")
+_LAMBDA = re.compile(r'\(lambda (?:\w+|"[^"]+")(?:, (?:\w+|"[^"]+"))*: ')
 _MAY_DIFFER = re.compile(r"(?is)\s*(?:--|/\*|(?:call|from)\s+duckraft\b|create\b|alter\b)")
 
 
@@ -53,6 +55,8 @@ def whole_name(text: str) -> tuple[str, ...] | None:
 
 def in_own_words(sql: str) -> str:
     """What one statement is to duckraft. Raises ProgrammingError."""
+    if _MAY_HAVE_PARENTHESES.search(sql):
+        sql = _without_parentheses(sql)
     if not _MAY_DIFFER.match(sql):
         return sql
     words = Words(sql, _USAGE)
@@ -65,6 +69,33 @@ def in_own_words(sql: str) -> str:
         if words.take("TABLE"):
             return _created(sql, words)
     return sql
+
+
+def _without_parentheses(sql: str) -> str:
+    """With blanks for those that DuckDB prints around the VALUES of an INSERT, and around a lambda.
+
+    With them the engine would take the rows for a query's, and not see that a statement needs only one shard.
+    """
+    lexemes = significant(sql)
+    said = [lexeme.upper or lexeme.text for lexeme in lexemes] + [";"]
+    opened: list[int] = []
+    is_head = said[0] == "INSERT"
+    text = list(sql)
+    for at, word in enumerate(said):
+        if word == "(":
+            opened.append(at)
+        elif word == ")" and opened:
+            first = opened.pop()
+            is_rows = is_head and not opened and said[first + 1] == "VALUES"
+            is_argument = said[first - 1] in ("(", ",") and said[at + 1] in (")", ",")
+            if (is_rows and said[at + 1] in (";", "ON", "RETURNING")) or (
+                is_argument and _LAMBDA.match(sql, lexemes[first].start)
+            ):
+                text[lexemes[first].start] = text[lexemes[at].start] = " "
+            is_head = is_head and not is_rows
+        elif word in ("SELECT", "FROM", "VALUES", "WITH") and not opened:
+            is_head = False
+    return "".join(text)
 
 
 def _called(words: Words) -> str:

@@ -1,0 +1,87 @@
+"""What a DuckDB 2.0 is told at ATTACH, and what is refused when that is true no more."""
+
+from __future__ import annotations
+
+import duckdb
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.session import Session
+from duckraft.proxy.quack.connection import QuackConnection
+from tests.proxy.quack.client import ASKS_SCHEMAS, ASKS_TABLES, Client, RefusedError
+from tests.proxy.quack.kinds_of_tables import TABLES, make_tables
+from tests.proxy.serving import serving
+
+INSERT = "INSERT INTO main.t SELECT * FROM {}"
+
+
+def test_a_plain_duckdb_binds_every_table_and_gets_the_types_that_it_expects(database: Database) -> None:
+    make_tables(database)
+    with serving(database, QuackConnection) as running, duckdb.connect() as plain:
+        client = Client(running.port)
+        schemas = {oid: path for oid, _, path, _ in client.own(ASKS_SCHEMAS)}
+        assert sorted(schemas.values()) == [["Odd Schema"], ["main"]]
+        plain.execute('CREATE SCHEMA "Odd Schema"')
+        listed = client.own(ASKS_TABLES)
+        assert [(schemas[oid], name) for oid, name, kind in listed if kind == "view"] == [(["main"], "names")]
+        for _, sql, kind in listed:
+            if kind == "table":
+                plain.execute(sql)
+        made = plain.execute("SELECT schema_name, table_name, column_count FROM duckdb_tables()").fetchall()
+        assert sorted(name for _, name, _ in made) == TABLES
+        for schema, name, count in made:
+            table = ".".join('"' + part.replace('"', '""') + '"' for part in (schema, name))
+            scan = f"SELECT {', '.join(f'#{at + 1}' for at in range(count))} FROM {table}"
+            answered = ", ".join(f"NULL::{kind.sql}" for kind in client.prepare(scan).types)
+            assert plain.sql(f"SELECT {answered}").types == plain.sql(scan).types
+        plain.execute("INSERT INTO parents (id) VALUES (1)")
+        told = "SELECT born::VARCHAR, rate::VARCHAR FROM parents WHERE name = 'IT''S'"
+        assert plain.execute(told).fetchall() == [("2020-01-02", "-1.50")]
+
+
+def test_oids_are_the_same_in_every_process_and_further_conditions_hold(
+    client: Client, session: Session
+) -> None:
+    assert client.own(ASKS_SCHEMAS) == [(80631172487624, "memory", ["main"], "memory")]
+    session.execute("CREATE SCHEMA s")
+    session.execute("CREATE TABLE s.u (a INTEGER)")
+    narrowed = ASKS_TABLES.replace("()", "() WHERE schema_name = 's'")
+    assert [sql for _, sql, _ in client.own(narrowed)] == ['CREATE TABLE "s"."u"("a" INTEGER);']
+    for sql in ("DROP TABLE t", "DROP TABLE s.u"):
+        session.execute(sql)
+    assert client.own(ASKS_TABLES) == []
+
+
+def test_a_table_that_has_changed_is_refused_until_the_client_asks_again(
+    client: Client, session: Session
+) -> None:
+    client.own(ASKS_TABLES)
+    session.execute("CREATE TABLE other (a INTEGER)")
+    session.execute("ALTER TABLE t ALTER s SET DEFAULT 'new'")
+    assert sorted(client("SELECT #2, #1 FROM main.t")) == [("a", 1), ("b", 2), ("c", 3)]
+    with pytest.raises(RefusedError, match="quack_clear_cache"):
+        client.feed(INSERT, ["INTEGER", "VARCHAR"], [(4, None)])
+    session.execute("ALTER TABLE t ALTER s TYPE BLOB")
+    with pytest.raises(RefusedError, match="quack_clear_cache"):
+        client("SELECT #2 FROM main.t")
+    client.own(ASKS_TABLES.replace("()", "() WHERE schema_name = 'another'"))
+    with pytest.raises(RefusedError, match="quack_clear_cache"):
+        client("SELECT #2 FROM main.t")
+    client.own(ASKS_TABLES)
+    assert sorted(client("SELECT #2 FROM main.t")) == [(b"a",), (b"b",), (b"c",)]
+
+
+def test_a_null_that_stands_for_a_default_is_never_stored(client: Client) -> None:
+    client("CREATE SEQUENCE n")
+    client(
+        "CREATE OR REPLACE TABLE t (i INTEGER NOT NULL DEFAULT nextval('n'), s VARCHAR DEFAULT 'a' || 'b',"
+        " g INTEGER AS (i + 1))"
+    )
+    client.own(ASKS_TABLES)
+    types = ["INTEGER", "VARCHAR", "INTEGER"]
+    assert client.feed(INSERT, types, [(None, "x", None)]) == [(1,)]
+    assert client.feed(INSERT, types, [(7, "y", None)]) == [(1,)]
+    for row, sqlstate in [((8, None, None), "0A000"), ((8, "z", 9), "428C9")]:
+        with pytest.raises(RefusedError, match=sqlstate):
+            client.feed(INSERT, types, [(9, "fine", None), row])
+    assert client("FROM t ORDER BY i") == [(1, "x", 2), (7, "y", 8)]
