@@ -44,6 +44,8 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
     scope = [*select.expressions, select.args.get("having"), select.args.get("order")]
     for part in scope:
         if part is not None:
+            if _aggregates_from_within(part, block, binder):
+                return "a subquery aggregates the rows of the query around it"
             _collect_aggregates(part, binder, aggregates)
     groups: list[exp.Expr] = []
     if group is not None and group.args.get("all"):
@@ -55,6 +57,24 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
     elif group is not None:
         groups += [_group_expression(item, block) for item in group.expressions]
     return Grouping(tuple(dict.fromkeys(groups)), tuple(dict.fromkeys(aggregates)))
+
+
+def _aggregates_from_within(part: exp.Expr, block: Block, binder: Binder) -> bool:
+    """Whether a subquery may have an aggregate of outer columns alone, which SQL counts among the outer query's."""
+    for subquery in part.find_all(exp.Select):
+        own = [ref for ref in block.refs if ref.scope is subquery]
+        found: list[exp.Expr] = []
+        for child in subquery.iter_expressions():
+            _collect_aggregates(child, binder, found)
+        for aggregate in found:
+            columns = list(aggregate.find_all(exp.Column))
+            if columns and not any(
+                column.table.lower() in ("", ref.name.lower()) and has_column(ref, column.name)
+                for column in columns
+                for ref in own
+            ):
+                return True
+    return False
 
 
 def _collect_aggregates(node: exp.Expr, binder: Binder, found: list[exp.Expr]) -> None:

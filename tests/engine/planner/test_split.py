@@ -117,3 +117,19 @@ def test_aggregates_that_only_look_alike_are_several() -> None:
         query = "SELECT sum((j->>'$[-1]')::INTEGER), sum((j->>'$[-2]')::INTEGER) FROM t"
         assert session.execute(query).fetchall() == [(20, 10)]
         assert session.execute("SELECT 1 FROM t HAVING true LIMIT 10").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        ("SELECT (SELECT sum(t.k)) FROM t LIMIT 9", [(4950,)]),
+        ("SELECT DISTINCT (SELECT max(k) FROM r) FROM t", [(99,)]),
+        ("SELECT count(*), (SELECT (SELECT sum(k))) FROM t", [(100, 4950)]),
+        ("SELECT DISTINCT (SELECT max(g + k - k) FROM r) FROM t", [(7,)]),
+    ],
+)
+def test_an_aggregate_of_outer_columns_in_a_subquery_is_one_of_all_shards(query, expected) -> None:
+    with Database.open(shards=4) as database, database.session() as session:
+        session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(100)")
+        session.execute("CREATE TABLE r REFERENCE AS SELECT 7 AS g")
+        assert session.execute(query).fetchall() == expected
