@@ -91,7 +91,7 @@ def as_block(query: Query, select: exp.Expr, binder: Binder, moving: Moving | No
         return "its tables are joined on other columns than their shard keys"
     if whole and moving is not None and any(moving.is_here(ref.table) for ref in sharded):
         return "its tables are where the rows are gathered"
-    trouble = _function_trouble(select, binder)
+    trouble = function_trouble(select, binder)
     if whole:
         trouble = _join_trouble(select, own, frozenset()) or trouble
     if trouble:
@@ -135,7 +135,7 @@ def _join_trouble(select: exp.Select, own: list[TableRef], everywhere: frozenset
     return None
 
 
-def _function_trouble(select: exp.Select, binder: Binder) -> str | None:
+def function_trouble(select: exp.Select, binder: Binder) -> str | None:
     """Volatile functions, macros and functions we do not know stay at the gateway."""
     for node in select.find_all(exp.Func, exp.Window):
         if isinstance(node, exp.Window):

@@ -6,19 +6,22 @@ Leaves to others: which joins a shard can do alone (`block.py`), reading the sha
 
 from __future__ import annotations
 
+from sqlglot import exp
+
 from ..catalog.model import Catalog
 from ..sql.fingerprint import number_parameters
 from ..types import Parameters
-from .aggregate import grouping_of, groups_stay_apart
+from .aggregate import grouping_of, groups_stay_apart, is_aggregate
 from .analysis import analyse
 from .binder import Binder
-from .block import Block, as_block
+from .block import Block, as_block, function_trouble
 from .conditions import collect
 from .parsing import DIALECT
 from .query import Query
 from .route import routers
 
 _NEED_ALL_ROWS = {"order": "ORDER BY", "limit": "LIMIT", "offset": "OFFSET", "distinct": "DISTINCT"}
+_NAMED = frozenset({"this", "alias"})
 
 
 def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> dict[int, int] | str:
@@ -49,7 +52,26 @@ def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) 
         return "the text is not understood for sure"
     conditions = collect(analysis, binder.is_collated)
     routes = {ref: router.route(parameters) for ref, router in routers(analysis, conditions).items()}
-    return as_block(Query(analysis, conditions, routes), analysis.root, binder)
+    select = analysis.root
+    while (inner := _only_source(select, binder)) is not None:
+        select = inner
+    return as_block(Query(analysis, conditions, routes), select, binder)
+
+
+def _only_source(select: exp.Expr, binder: Binder) -> exp.Expr | None:
+    """The subquery in FROM of a SELECT that does nothing but filter its rows and compute with each; else None."""
+    parts = {name for name, value in select.args.items() if value}
+    if not isinstance(select, exp.Select) or parts - {"where"} != {"expressions", "from_"}:
+        return None
+    source = select.args["from_"].this
+    if not isinstance(source, exp.Subquery) or any(
+        source.args.get(name) for name in source.args.keys() - _NAMED
+    ):
+        return None
+    own = (node for part in (*select.expressions, select.args.get("where")) if part for node in part.walk())
+    if any(isinstance(node, exp.Select) or is_aggregate(node, binder) for node in own):
+        return None
+    return None if function_trouble(select, binder) else source.this
 
 
 def _why_merged(block: Block, binder: Binder) -> str | None:

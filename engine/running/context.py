@@ -54,7 +54,11 @@ class Context:
     search_path: of its client's names, if one is set; what its statements get means the same without. kept: the
     settings that it has set and that duckraft keeps in DuckDB's place. has_named: whether its open transaction may have
     made or dropped something outside of the catalog. on_commit: by the name of a temporary table, what is done to it
-    when a transaction ends, and the one in which it was seen last.
+    when a transaction ends, and the one in which it was seen last. client: who it works for. execution: what is noted
+    of the statement that runs. temporaries: the folded names of its temporary tables and views; borrowed: those that
+    are frames of the program. group_sessions: what it has on the databases of groups, once it has used a table over
+    groups. held_commits: what it has had commits wait for. partitions: by name, what ends the partitions and sinks that
+    it has open. as_meant: makes of a text that its client sends inside of a statement what statements get.
     """
 
     def __init__(
@@ -76,9 +80,7 @@ class Context:
         )
         self.at_primary = at_primary
         self.group_sessions: GroupSessions | None = None
-        """What it has on the databases of groups, once it has used a table over groups."""
         self.held_commits: Hold | None = None
-        """What it has had commits wait for, until it lets them go."""
         self.reads = reads
         self.limits = TransactionLimits(self.connections.transactions, self._give_up)
         self.parsed = ParsedTexts(gateway)
@@ -96,9 +98,7 @@ class Context:
         self.has_own_macros = False
         self._has_own_state = False
         self.borrowed: frozenset[str] = frozenset()
-        """The folded names of the temporary views that are frames of the program."""
         self.temporaries: frozenset[str] = frozenset()
-        """The folded names of its temporary tables and views."""
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
         self.noted_in: Transaction | None = None
         """The transaction that was open when these were noted."""
@@ -123,20 +123,16 @@ class Context:
         self.lock_tokens: dict[str, int] = {}
         """Of the locks with a time to live that it took, by the resource."""
         self.client = Client()
-        """Who the session works for."""
         self.may_read_files = False
         """Whether the statement of a remote client that was checked last may: DuckDB keeps all others from them."""
         self.execution = Execution("", session, 0.0)
-        """What is noted of the statement that runs."""
         self.notices = self.connections.notices
         """What its user is still to be told of statements that have succeeded. A statement adds to it before its rows
         are read; `Session.take_notices` empties it."""
         self.file_copies: list[Path] = []
         """The directories of copies that it has made of files to read them; see `files/reading_files.py`."""
         self.partitions: dict[str, ExitStack] = {}
-        """By name, what ends the partitions and sinks that it has open."""
         self.as_meant: Callable[[str], str] = str
-        """A text that its client sends inside of a statement, in DuckDB's SQL and without need of a search path."""
         self.wants_arrow: WantsArrow | None = None
         """Which queries of the statement that runs give their rows as Arrow."""
         self.wants_exact: WantsArrow | None = None

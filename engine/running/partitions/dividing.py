@@ -28,7 +28,7 @@ from ..forwarding import forwarding
 from ..grouped.connections.home import takes_part
 from ..grouped.names.naming import named
 from ..grouped.names.own_types import written_out
-from ..grouped.names.views import with_views
+from ..grouped.names.views import with_all_views
 from ..permitting import permission
 from . import registry
 from .addresses import addresses
@@ -108,8 +108,6 @@ def _by_shards(
     context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
 ) -> _Divided | str:
     """A partition for each shard, or the reason why not. What changes meanwhile makes it begin anew."""
-    if (why := _sees_more(context, statement.text)) is not None:
-        return why
     is_alone = context.connections.transactions.explicit is None
     for left in reversed(range(_TRIES)):
         try:
@@ -144,10 +142,12 @@ def _sees_more(context: Context, sql: str) -> str | None:
 def _attempt(
     context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
 ) -> _Divided | str:
-    catalog, viewed = context.gateway.catalog, with_views(context, statement)
+    catalog, viewed = context.gateway.catalog, with_all_views(context, statement)
+    if (why := _sees_more(context, viewed.text)) is not None:
+        return why
     tables = named(context, viewed) if catalog.grouped else []
     groups = groups_for(tables)
-    sql = written_out(context.gateway, viewed.text) if tables else statement.text
+    sql = written_out(context.gateway, viewed.text) if tables else viewed.text
     with context.binder.given(parameters) as binder:
         planned = planned_over(catalog, groups, context.temporaries) if tables else catalog
         places = shardwise(sql, parameters, planned, binder)

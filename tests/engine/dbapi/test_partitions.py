@@ -30,6 +30,10 @@ TABLES = {
     "r": ("REFERENCE", "SELECT range AS g, 'group ' || range AS name FROM range(2, 9)"),
     "e": ("SHARD BY EVENLY SHARDS 3", "SELECT range AS k FROM range(50)"),
 }
+VIEWS = (
+    "CREATE VIEW few (n, w) AS SELECT k, v FROM t WHERE g = 1",
+    "CREATE VIEW counted AS SELECT count(*) AS n FROM few",
+)
 QUERIES = {
     "FROM t": 4,
     "SELECT v, k + 1 FROM t WHERE g = 3;  -- the end": 4,
@@ -44,7 +48,20 @@ QUERIES = {
     "SELECT k, unnest([g, g]) FROM t": 4,
     "FROM t WHERE g IN (SELECT g FROM r)": 4,
     "FROM t WHERE NOT EXISTS (FROM u WHERE u.k = t.k)": 4,
+    "SELECT x + 1 FROM (FROM (SELECT k, sum(n) FROM u GROUP BY k) a(x, y)) WHERE y > 900": 4,
+    "FROM (FROM t WHERE k = 17) WHERE g > 0": 1,
+    "SELECT w FROM few WHERE n > 3": 4,
     # What would be wrong shard by shard.
+    "FROM counted": None,
+    "SELECT (SELECT sum(t.k)) FROM t": None,
+    "SELECT (SELECT max(t.k) FROM r LIMIT 1) FROM t": None,
+    "SELECT (SELECT sum(a.k)) FROM (FROM t) a": None,
+    "SELECT count(*) FROM (FROM t)": None,
+    "SELECT k, count(*) OVER () FROM (FROM t)": None,
+    "FROM (FROM t ORDER BY k LIMIT 9)": None,
+    "FROM (FROM t) WHERE k IN (SELECT n FROM u)": None,
+    "FROM (FROM t) a, (FROM t WHERE k < 2) b": None,
+    "FROM (SELECT g, k FROM t) PIVOT (count(k) FOR g IN (1, 2))": None,
     "SELECT t.v, r.name FROM r LEFT JOIN t ON r.g = t.g": None,
     "SELECT t.v, u.n FROM t JOIN u ON t.k = u.n": None,
     "SELECT a.k, b.k FROM e a JOIN e b ON a.k = b.k + 1": None,
@@ -70,6 +87,7 @@ QUERIES = {
 def fill(connection):
     for name, (clause, query) in TABLES.items():
         connection.execute(f"CREATE TABLE {name} {clause} AS {query}")
+    connection.execute(";".join(VIEWS))
 
 
 @pytest.fixture(scope="module", params=WAYS)
@@ -91,6 +109,7 @@ def plain():
     with duckdb.connect() as connection:
         for name, (_, query) in TABLES.items():
             connection.execute(f"CREATE TABLE {name} AS {query}")
+        connection.execute(";".join(VIEWS))
         yield connection
 
 
@@ -163,7 +182,8 @@ def test_parameters_settings_and_the_search_path_hold_for_the_readers(connection
         ("BEGIN; INSERT INTO t VALUES (-1, 0, '')", "SELECT k FROM t WHERE k < 1", [-1, 0]),
         ("CREATE TEMP TABLE t AS SELECT 5 AS k", "SELECT k FROM t", [5]),
         ("CREATE MACRO total() AS (SELECT count(*) FROM t)", "SELECT total() FROM t WHERE k < 2", [500, 500]),
-        ("CREATE VIEW few AS SELECT k FROM t WHERE k < 2", "FROM few", [0, 1]),
+        ("CREATE VIEW v AS SELECT k FROM t WHERE k < 2; CREATE TEMP TABLE t (k INT)", "FROM v", [0, 1]),
+        ("CREATE TEMP VIEW v AS SELECT k FROM t WHERE k < 2", "FROM v", [0, 1]),
     ],
 )
 def test_what_no_shard_would_see_is_one_part(connection, before, sql, expected):

@@ -70,7 +70,17 @@ def with_views(context: Context, statement: Statement) -> Statement:
         return statement if read is inner else statement.in_words(before + read.text)
     if statement.kind not in _READS or not catalog.grouped:
         return statement
-    views = context.gateway.shared(_Known).of(catalog)
+    return _with(context, statement, context.gateway.shared(_Known).of(catalog))
+
+
+def with_all_views(context: Context, query: Statement) -> Statement:
+    """A query without the names of any views of the database."""
+    definitions = context.gateway.catalog.definitions
+    return _with(context, query, {one.key[1:]: one for one in definitions if one.kind == "VIEW"})
+
+
+def _with(context: Context, statement: Statement, views: dict[tuple[str, str], Definition]) -> Statement:
+    catalog = context.gateway.catalog
     names = {name for _, name in views} - context.temporaries
     text = statement.text
     if not names or names.isdisjoint(lexeme.identifier.lower() for lexeme in significant(text)):
