@@ -65,15 +65,17 @@ def _change_roles(context: Context, statement: Statement, parameters: Parameters
 
 
 def _administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    if statement.object_kind == "PARTITIONS":
-        from .partitions.statements import run as run_partitions
-
-        return run_partitions(context, statement.text, parameters)
     if statement.object_kind != "TASK":
         return administering.administer(context, statement, parameters)
     from .resharding.statements import run as reshard
 
     return reshard(context, statement, parameters)
+
+
+def _partitions(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from .partitions.statements import run as run_partitions
+
+    return run_partitions(context, statement.text, parameters)
 
 
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -120,6 +122,7 @@ _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.ROW_LOCKS: _select_locking,
     StatementKind.ACCESS: _change_roles,
     StatementKind.ADMIN: _administer,
+    StatementKind.PARTITIONS: _partitions,
 }
 
 

@@ -27,7 +27,10 @@ _WAIT_S = 30.0
 _STEP_S = 0.002
 
 _OF_NO_TABLE = frozenset(
-    {StatementKind.ADMIN, StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG}
+    {
+        *(StatementKind.ADMIN, StatementKind.TRANSACTION, StatementKind.EMPTY),
+        *(StatementKind.SHOW_CATALOG, StatementKind.PARTITIONS),
+    }
 )
 _OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
 """They may be about a table that they do not name: by its index, by its schema, or as one of all."""

@@ -44,7 +44,7 @@ _STEP_S = 0.005
 _READ_NOTHING = frozenset(
     {
         *(StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG),
-        *(StatementKind.ADMIN, StatementKind.ACCESS, StatementKind.FILES),
+        *(StatementKind.ADMIN, StatementKind.ACCESS, StatementKind.FILES, StatementKind.PARTITIONS),
     }
 )
 _READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})

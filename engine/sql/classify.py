@@ -51,6 +51,7 @@ class StatementKind(StrEnum):
     ROW_LOCKS = "row locks"
     ADMIN = "admin"
     ACCESS = "access"
+    PARTITIONS = "partitions"
     EMPTY = "empty"
 
 
@@ -138,6 +139,7 @@ _SIMPLE = {
     "DETACH": StatementKind.ATTACHMENT,
     "INSTALL": StatementKind.SETTING,
     "LOAD": StatementKind.SETTING,
+    "PARTITIONS": StatementKind.PARTITIONS,
     "CHECKPOINT": StatementKind.CHECKPOINT,
     "VACUUM": StatementKind.CHECKPOINT,
     "ANALYZE": StatementKind.CHECKPOINT,
@@ -206,8 +208,6 @@ def classify(text: str) -> Classified:
     first = lexemes[0].upper
     if _is_about_tasks(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="TASK")
-    if first == "PARTITIONS":
-        return Classified(StatementKind.ADMIN, object_kind="PARTITIONS")
     if first in _OF_CLUSTERS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
         return Classified(StatementKind.ADMIN)
     if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:

@@ -27,6 +27,7 @@ _READING = frozenset(
         StatementKind.ROW_LOCKS,
         StatementKind.LOCK,
         StatementKind.ADMIN,
+        StatementKind.PARTITIONS,
         StatementKind.TRANSACTION,
         StatementKind.EMPTY,
     }

@@ -52,6 +52,7 @@ _PLACES: dict[StatementKind, Destination] = {
     StatementKind.ATTACHMENT: Destination.HERE,
     StatementKind.CHECKPOINT: Destination.HERE,
     StatementKind.ADMIN: Destination.HERE,
+    StatementKind.PARTITIONS: Destination.HERE,
     StatementKind.TRANSACTION: Destination.HERE,
     StatementKind.PREPARED: Destination.LISTING,
     StatementKind.FILES: Destination.LISTING,

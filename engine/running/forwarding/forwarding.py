@@ -70,7 +70,7 @@ RunHere = Callable[[Context, Statement, Parameters], Result]
 
 _READS_NOTHING = re.compile(
     r"\s*(?:insert|update|delete|copy|merge|truncate|begin|start|commit|end|rollback|abort|savepoint|release"
-    r"|set|reset|create|drop|alter|comment|grant|revoke|lock|unlock|prepare|deallocate"
+    r"|set|reset|create|drop|alter|comment|grant|revoke|lock|unlock|prepare|deallocate|partitions"
     rf"|{'|'.join(ADMIN_WORDS)}|show\s+(?:{'|'.join(OF_THE_MOMENT)}|members|servers|cluster))\b",
     re.IGNORECASE,
 )
@@ -106,6 +106,7 @@ _DRAWS_NOTHING_HERE = frozenset(
         StatementKind.ADMIN,
         StatementKind.EMPTY,
         StatementKind.CHECKPOINT,
+        StatementKind.PARTITIONS,
     }
 )
 

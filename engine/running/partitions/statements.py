@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...errors import ProgrammingError
+from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.access_control import EMBEDDED
 from ...results.result import Result
 from ...sql.partitions import Verb, malformed, parse_partitions
 from ...types import Parameters
@@ -19,6 +20,11 @@ _KEPT = "kept for another node"
 
 def run(context: Context, sql: str, parameters: Parameters) -> Result:
     """Run one of them. Raises errors.Error."""
+    if context.client.protocol not in (EMBEDDED, "lines"):
+        raise NotSupportedError(
+            "partitions and sinks need the line protocol",
+            hint="Connect by `duckraft.connect()`, and call `partitions()` or `sink()`.",
+        )
     match parse_partitions(sql):
         case Verb.OF, [str(query)]:
             return dividing.divide(context, query, parameters)

@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 
 _Check = Callable[[Checker, Statement], None]
 
-_FREE = frozenset({StatementKind.EMPTY, StatementKind.TRANSACTION, StatementKind.ACCESS})
+_FREE = frozenset(
+    {StatementKind.EMPTY, StatementKind.TRANSACTION, StatementKind.ACCESS, StatementKind.PARTITIONS}
+)
 """What everybody may, or who runs it checks."""
 
 _CHECKS: dict[StatementKind, _Check] = {

@@ -18,6 +18,7 @@ PLACES = [
     (StatementKind.CHECKPOINT, "CHECKPOINT", Destination.HERE),
     (StatementKind.ATTACHMENT, "ATTACH 'x.db' AS x", Destination.HERE),
     (StatementKind.ADMIN, "KILL SESSION 's1'", Destination.HERE),
+    (StatementKind.PARTITIONS, "PARTITIONS OF 'FROM t'", Destination.HERE),
     (StatementKind.TRANSACTION, "BEGIN", Destination.HERE),
     (StatementKind.PREPARED, "EXECUTE p(1)", Destination.HERE),
     (StatementKind.PREPARED, "PREPARE p AS INSERT INTO t VALUES (1)", Destination.LISTING),
