@@ -245,11 +245,6 @@ class Connection(asyncio.Protocol, Speaking[M]):
         session = self._session
         return session is not None and session.context.connections.transactions.explicit is not None
 
-    @property
-    def is_under_way(self) -> bool:
-        """Whether the client is in the middle of something, for which a server that stops waits."""
-        return self.in_transaction
-
     def make_way(self) -> None:
         """Others want to log in, and this client does not. In the event loop."""
         if self.is_encrypted:
@@ -470,7 +465,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
     def _give_back(self) -> bool:
         """Let the loop read again, and end this worker's turn, unless something has come. Whether it has ended."""
         with self._changed:
-            if self._inbox or self.lost or (self._retiring and not self.is_under_way):
+            if self._inbox or self.lost or (self._retiring and not self.is_under_way()):
                 return False
             was_owned, self._is_owned = self._is_owned, False
             self._working = False
@@ -533,7 +528,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
                     message = self._inbox.popleft()
                     break
             self.flush()
-            if self._retiring and not self.is_under_way:
+            if self._retiring and not self.is_under_way():
                 why = "terminating connection: the server stops"
                 self._leave(OperationalError(why, sqlstate="57P01", retryable=True))
             if (not self._is_owned or not self._read_directly()) and self._give_back():

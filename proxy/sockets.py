@@ -46,6 +46,15 @@ class _Early(asyncio.Protocol):
         """asyncio: the client is gone."""
         self.is_over = True
 
+    def hand_over(self, transport: asyncio.Transport, protocol: asyncio.Protocol) -> None:
+        """Give the protocol what has come, and the transport, in one step: else later bytes could pass these."""
+        if not self.is_over:
+            transport.set_protocol(protocol)
+        if self.data:
+            protocol.data_received(self.data)
+        if self.is_over:
+            protocol.connection_lost(None)
+
 
 async def encrypted(
     transport: asyncio.Transport, protocol: asyncio.Protocol, context: ssl.SSLContext, begun: bytes = b""
@@ -73,7 +82,5 @@ async def encrypted(
     if found is None or transport.is_closing() or early.is_over:
         transport.abort()
         return None
-    found.set_protocol(protocol)
-    if early.data:
-        loop.call_soon(protocol.data_received, early.data)
+    loop.call_soon(early.hand_over, found, protocol)
     return found

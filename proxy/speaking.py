@@ -84,6 +84,15 @@ class Speaking(Generic[M]):
         """What its session begins with, beyond what the client itself sends."""
         return {}
 
+    @property
+    def in_transaction(self) -> bool:
+        """Whether the client has begun a transaction that it has not ended."""
+        raise NotImplementedError
+
+    def is_under_way(self) -> bool:
+        """Whether the client is in the middle of something, for which a server that stops waits."""
+        return self.in_transaction
+
     def greet(self) -> None:
         """The client is there. Called in the event loop."""
 

@@ -168,11 +168,10 @@ class Attachment(Connection[Job]):
         """Whether a request is being answered."""
         return self._requests > 0 or super().is_busy
 
-    @property
     def is_under_way(self) -> bool:
         """Also while rows are being fetched or sent. Any thread may ask."""
         is_reading = self.has_rows_open() and time.monotonic() - self.last_used_at < _READING_S
-        return self._requests > 0 or is_reading or super().is_under_way
+        return self._requests > 0 or is_reading or super().is_under_way()
 
     def watch(self) -> None:
         """End it if its client seems gone."""

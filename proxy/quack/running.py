@@ -9,11 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.errors import Error, NotSupportedError, OperationalError
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.classify import StatementKind, begins_as_write, classify
 from duckraft.engine.sql.isolation import Isolation
@@ -25,10 +25,11 @@ from duckraft.engine.types import quote_identifier
 from ..server import RUN_WHILE_PAUSED
 from . import wire
 from .catalog import ClientCatalog, changed
+from .few_rows import values_of
 from .rows import COUNT, Rows, nulls, rows_of, success
 from .statements import Scan, in_own_words, parse_scan, whole_name
 from .streams import Call, Stream, nulls_in
-from .tables import ToldTable
+from .tables import ToldColumn, ToldTable
 from .wire import AppendRequest, LogicalType
 
 if TYPE_CHECKING:
@@ -96,8 +97,20 @@ class Runner:
         if table is None:
             sql = f"INSERT INTO {'.'.join(map(quote_identifier, name))} {_arrived(chunk.types)}"
         else:
-            sql = self._filling(table, chunk.types, chunk.rows, nulls_in(chunk))
+            given = self._given(table, chunk.types, chunk.rows, nulls_in(chunk))
+            is_as_told = list(chunk.types) == [column.type for column in table.columns]
+            if is_as_told and (values := values_of(chunk)) is not None:
+                self._insert_values(table, given, values)
+                return
+            sql = _filling(table, given, chunk.types)
         self._load(sql, lambda: pa.RecordBatchReader.from_batches(chunk.batch.schema, [chunk.batch])).close()
+
+    def _insert_values(self, table: ToldTable, given: list[ToldColumn], values: list[list[Any]]) -> None:
+        kept = [found for column, found in zip(table.columns, values, strict=True) if column in given]
+        places = ", ".join([f"({', '.join('?' * len(given))})"] * len(kept[0]))
+        sql = f"INSERT INTO {table.full_name} ({_names(given)}) VALUES {places}"
+        parameters = [value for row in zip(*kept, strict=True) for value in row]
+        self._session.execute(sql, parameters, written=sql).close()
 
     def describe(self, sql: str, calls: Sequence[Call]) -> tuple[list[LogicalType], list[str]]:
         """Types and names of the answer to a statement whose streams are still to come."""
@@ -116,7 +129,7 @@ class Runner:
         self._enter(StatementKind.INSERT)
         stream = streams[calls[0].stream_id]
         if (table := self._table_filled(sql, calls)) is not None:
-            text = self._filling(table, stream.types, stream.count, stream.nulls)
+            text = _filling(table, self._given(table, stream.types, stream.count, stream.nulls), stream.types)
             return rows_of(self._load(text, stream.reader), self._version)
         # Rows that are handed in can be read once, and only while the statement starts.
         with ExitStack() as made:
@@ -213,25 +226,20 @@ class Runner:
         name = None if found is None or sql[calls[0].end :].strip("; \n") else whole_name(found[1])
         return None if name is None or len(name) != 2 else self._catalog.find(name)
 
-    def _filling(
+    def _given(
         self, table: ToldTable, types: Sequence[LogicalType], rows: int, null_counts: Sequence[int]
-    ) -> str:
-        """The INSERT of rows that are handed in, which a client has made for all columns of a table."""
+    ) -> list[ToldColumn]:
+        """The columns that take values of the rows which a client has made for all of a table's."""
         self._catalog.check_writable(table)
         if len(types) != len(table.columns):
             raise changed(table)
         given = table.given(rows, null_counts)
-        source = _arrived(types, [column.name for column in table.columns])
-        if len(given) == len(types):
-            return f"INSERT INTO {table.full_name} {source}"
         if not given:
-            raise OperationalError(
+            raise NotSupportedError(
                 f"the rows for {table.full_name} have no values at all",
-                sqlstate="0A000",
                 hint="Send the statement as it is: FROM x.query('INSERT …').",
             )
-        names = ", ".join(quote_identifier(column.name) for column in given)
-        return f"INSERT INTO {table.full_name} ({names}) SELECT {names} FROM ({source})"
+        return given
 
     def _load(self, sql: str, rows: Callable[[], pa.RecordBatchReader]) -> Result:
         """Run an INSERT of rows that are handed in. The engine, which has them once, cannot try that again itself."""
@@ -257,6 +265,18 @@ def _drain(result: Result) -> None:
             pass
     finally:
         result.close()
+
+
+def _filling(table: ToldTable, given: Sequence[ToldColumn], types: Sequence[LogicalType]) -> str:
+    """The INSERT of some columns of the rows that are handed in, which have all of the table's."""
+    source = _arrived(types, [column.name for column in table.columns])
+    if len(given) == len(types):
+        return f"INSERT INTO {table.full_name} {source}"
+    return f"INSERT INTO {table.full_name} ({_names(given)}) SELECT {_names(given)} FROM ({source})"
+
+
+def _names(columns: Sequence[ToldColumn]) -> str:
+    return ", ".join(quote_identifier(column.name) for column in columns)
 
 
 def _arrived(types: Sequence[LogicalType], names: Sequence[str] = ()) -> str:

@@ -93,6 +93,14 @@ def test_tls_is_on_the_same_port(
         assert client(f"SELECT length('{'x' * 300_000}') FROM range(100000)") == [(300_000,)] * 100_000
 
 
+def test_what_is_sent_right_behind_the_handshake_stays_in_order(session: Session, tmp_path: Path) -> None:
+    certificate, key = make_certificate(tmp_path)
+    trusting = ssl.create_default_context(cafile=certificate)
+    with serving(session.database, QuackConnection, tls=server_context(certificate, key)) as running:
+        for _ in range(50):
+            assert b"08P01" in post(running.port, bytes(300_000), trusting)
+
+
 def test_a_server_without_a_certificate_hangs_up_on_tls(running: Serving) -> None:
     with pytest.raises((ssl.SSLError, ConnectionError)):
         Client(running.port, tls=ssl.create_default_context())
