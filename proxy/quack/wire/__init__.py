@@ -6,7 +6,7 @@ arrive as `arriving.py` says; both ways they are `chunks.py`.
 
 from .arriving import arrow_schema, select_list
 from .chunks import CHUNK_ROWS, Chunk, ReadChunk, chunks_of, chunks_of_rows, null_chunks
-from .codec import decode_request, decode_response, encode, read_header
+from .codec import decode_request, decode_response, encode, pieces_of, read_header
 from .layouts import VERSIONS
 from .messages import (
     Acknowledgement,
@@ -31,6 +31,7 @@ from .messages import (
     SuccessResponse,
 )
 from .results import ResultChunks, wants_arrow
+from .serial import Bytes
 from .types import LogicalType, known_to, logical_type
 
 __all__ = [
@@ -38,6 +39,7 @@ __all__ = [
     "VERSIONS",
     "Acknowledgement",
     "AppendRequest",
+    "Bytes",
     "CancelRequest",
     "Chunk",
     "ConnectionRequest",
@@ -69,6 +71,7 @@ __all__ = [
     "known_to",
     "logical_type",
     "null_chunks",
+    "pieces_of",
     "read_header",
     "select_list",
     "wants_arrow",

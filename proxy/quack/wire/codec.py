@@ -30,6 +30,13 @@ def encode(
     message: Message, version: int, connection_id: str = "", client_query_id: int | None = None
 ) -> bytes:
     """A message as bytes, without the fields that this version does not have."""
+    return b"".join(pieces_of(message, version, connection_id, client_query_id))
+
+
+def pieces_of(
+    message: Message, version: int, connection_id: str = "", client_query_id: int | None = None
+) -> list[Bytes]:
+    """What `encode` joins. Its chunks are among them as they are, so a socket can take them without a copy."""
     layout = _BY_CLASS[version, type(message)]
     pieces: list[Bytes] = [field(1), unsigned(layout.kind)]
     if connection_id:
@@ -43,7 +50,7 @@ def encode(
             pieces += field(one.number), *one.form.write(value)
             if one.form is CHUNKS_BEHIND:
                 behind = [chunk.data for chunk in value]
-    return b"".join([*pieces, END, *behind])
+    return [*pieces, END, *behind]
 
 
 def read_header(body: bytes) -> Header:

@@ -14,7 +14,15 @@ from .serial import END, Reader, field
 
 _VARINT_BYTES = 5
 """Enough for the length of a string, and for a place in the lists of one chunk."""
-_NULL_VIEW = (1 | 0x80 << 32, 0)
+_TWO_VIEWS = np.dtype(
+    {
+        "names": ["size", "varint", "string", "length"],
+        "formats": ["<u4", "<u8", "V16", "<u4"],
+        "offsets": [0, 4, 16, 16],
+    }
+)
+"""The view of a varint, and that of a string, which begins with its length."""
+_NULL_VIEW = b"\1\0\0\0\x80".ljust(16, b"\0")
 """The view of the one byte that DuckDB writes for a NULL."""
 _OFFSET, _LENGTH = field(100), field(101)
 _ENTRY_BYTES_MAX = len(_OFFSET + _LENGTH + END) + 2 * 10
@@ -43,16 +51,15 @@ def written_strings(array: pa.Array, valid: Valid) -> tuple[memoryview, Numbers]
         return memoryview(b""), np.zeros(1, np.int64)
     if not pa.types.is_string_view(array.type):
         array = array.cast(pa.binary_view())
-    views = np.zeros((len(array), 4), np.uint64)
-    given = numbers(array, "V16").view(np.uint64)
-    views[:, 2], views[:, 3] = given[::2], given[1::2]
+    views = np.empty(len(array), _TWO_VIEWS)
+    views["string"] = numbers(array, _TWO_VIEWS["string"])
     if valid is not None:
-        views[~valid, 2:] = _NULL_VIEW
-    words, sizes = _varints(views[:, 2] & 0xFFFFFFFF)
-    views[:, 0] = sizes | words << np.uint64(32)
-    if sizes.max() == _VARINT_BYTES:
-        views[:, 1] = words >> np.uint64(32)
-    buffers = [None, pa.py_buffer(views), *array.buffers()[2:]]
+        views["string"][~valid] = _NULL_VIEW
+    lengths = views["length"]
+    views["varint"], views["size"] = (
+        (lengths, 1) if lengths.max() < 0x80 else _varints(lengths.astype(np.uint64))
+    )
+    buffers = [None, pa.py_buffer(views.view(np.uint8)), *array.buffers()[2:]]
     joined = pa.Array.from_buffers(pa.binary_view(), 2 * len(array), buffers).cast(pa.large_binary())
     return memoryview(joined.buffers()[2]).cast("B"), numbers(joined, np.int64, 1)[::2]
 

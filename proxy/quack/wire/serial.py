@@ -8,6 +8,7 @@ Leaves to others: which fields an object has.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import cache, lru_cache
 from typing import TypeVar
 
 from duckraft.engine.errors import OperationalError
@@ -32,11 +33,13 @@ _T = TypeVar("_T")
 Bytes = bytes | memoryview
 
 
+@cache
 def field(number: int) -> bytes:
     """What stands before the value of a field."""
     return number.to_bytes(2, "little")
 
 
+@lru_cache(maxsize=256)  # Most chunks have the same counts.
 def unsigned(value: int) -> bytes:
     """A number as ULEB128."""
     written = bytearray()
