@@ -220,6 +220,11 @@ class Database:
                     session.close()
                 self.gateway.close()
 
+    @property
+    def closed(self) -> bool:
+        """Whether `close` was called."""
+        return self._closed
+
     def __enter__(self) -> Database:
         return self
 

@@ -42,7 +42,8 @@ from ..errors import (
     ProgrammingError,
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
-from .connection import Connection, connect
+from .connecting import connect
+from .connection import Connection
 from .cursor import Cursor
 from .runner import Message
 from .sessions import AnyDatabase, AnySession

@@ -16,20 +16,51 @@ from ..errors import (
 )
 from ..results.result import Result
 from ..types import Parameters, Row
+from .exceptions import named
 from .fetching import Fetching
+from .ingesting import ingest
 from .runner import Message
 
 if TYPE_CHECKING:
     from .connection import Connection
 
 
+def described(result: Result | None) -> list[Description] | None:
+    """The columns of a result, as PEP 249 has them; None if it has none."""
+    if result is None or not result.columns:
+        return None
+    return [description(column.name, column.type) for column in result.columns]
+
+
+def _lent(name: str) -> Any:
+    """A method of the connection, as a member of its cursors."""
+
+    def method(cursor: Cursor) -> Any:
+        return getattr(cursor.connection, name)
+
+    return property(method, doc=f"`Connection.{name}`.")
+
+
 class Cursor(Fetching):
-    """Runs statements and reads their rows, one statement at a time. Also an iterator and a context manager."""
+    """Runs statements and reads their rows, one statement at a time. Also an iterator and a context manager.
+
+    is_own: it was made by the connection's `execute`, which has its rows too.
+    """
 
     lastrowid: None = None
     """Rows have no number of their own."""
 
-    def __init__(self, connection: Connection) -> None:
+    # DuckDB's cursors are connections, and programs use them so.
+    sql, query, table, view = _lent("sql"), _lent("query"), _lent("table"), _lent("view")
+    values, from_df, from_arrow = _lent("values"), _lent("from_df"), _lent("from_arrow")
+    read_csv, read_json, read_parquet = _lent("read_csv"), _lent("read_json"), _lent("read_parquet")
+    register, unregister, append = _lent("register"), _lent("unregister"), _lent("append")
+    begin, commit, rollback = _lent("begin"), _lent("commit"), _lent("rollback")
+    create_function, remove_function = _lent("create_function"), _lent("remove_function")
+    cursor, interrupt = _lent("cursor"), _lent("interrupt")
+
+    def __init__(self, connection: Connection, *, is_own: bool = False) -> None:
+        self._is_own = is_own
         self.connection = connection
         self.messages: list[Message] = []
         """What the last statement had to tell: pairs of the class `Warning` and one of it, which has the `Notice`."""
@@ -39,9 +70,7 @@ class Cursor(Fetching):
     @property
     def description(self) -> list[Description] | None:
         """The columns of the last statement; None if it gave no rows."""
-        if self._result is None or not self._result.columns:
-            return None
-        return [description(column.name, column.type) for column in self._result.columns]
+        return described(self._result)
 
     @property
     def rowcount(self) -> int:
@@ -56,7 +85,7 @@ class Cursor(Fetching):
         """
         self._check_open()
         self._end()
-        self._result = self.connection._runner.run(sql, parameters, self.messages)
+        self._hold(self.connection._run(sql, parameters, self.messages))
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
@@ -66,8 +95,25 @@ class Cursor(Fetching):
         """
         self._check_open()
         self._end()
-        self._result = self.connection._runner.run_many(sql, seq_of_parameters, self.messages)
+        with self.connection._between_statements():
+            self._hold(self.connection._runner.run_many(sql, seq_of_parameters, self.messages))
         return self
+
+    def adbc_ingest(
+        self,
+        table_name: str,
+        data: object,
+        mode: str = "create",
+        *,
+        catalog_name: str | None = None,
+        db_schema_name: str | None = None,
+        temporary: bool = False,
+    ) -> int:
+        """Make a table of a frame, or add its rows to one, as ADBC's cursors do: how many. Raises errors.Error."""
+        self._check_open()
+        with self.connection._between_statements():
+            place = (catalog_name, db_schema_name)
+            return ingest(self.connection._runner, table_name, data, mode, place, temporary=temporary)
 
     def __iter__(self) -> Iterator[Row]:
         """The rows that are left. Those that were not taken can still be fetched."""
@@ -104,7 +150,12 @@ class Cursor(Fetching):
 
     @property
     def _lock(self) -> AbstractContextManager[object]:
-        return self.connection._runner.lock
+        return self.connection._calls
+
+    def _hold(self, result: Result) -> None:
+        self._result = result
+        if self._is_own:
+            self.connection._last = result
 
     def _end(self) -> None:
         self.messages.clear()
@@ -115,7 +166,7 @@ class Cursor(Fetching):
     def _check_open(self) -> None:
         self.connection._check_open()
         if self._closed:
-            raise InterfaceError("the cursor is closed")
+            raise named(InterfaceError("the cursor is closed"))
 
     def _rows(self) -> Result:
         self._check_open()

@@ -35,6 +35,14 @@ def _instance() -> duck.Connection:
 os.register_at_fork(after_in_child=_instance.cache_clear)
 
 
+def connection_for(schema: pa.Schema) -> duck.Connection:
+    """A connection without tables, which prints moments in the zone that rows of this schema were read in."""
+    connection = _instance().cursor()
+    if zone := _ZONE.search(str(schema.types)):
+        duck.execute(connection, f"SET TimeZone = {quote_string(zone[1])}")
+    return connection
+
+
 class Printer:
     """Makes texts of values. Used by one thread at a time.
 

@@ -1,7 +1,8 @@
 """duckraft: DuckDB that scales out and survives failure.
 
 `connect()` is the way in for Python programs, to a database in this process and to one on a server. It is imported on
-first use, so that `import duckraft` costs nothing for a caller that only wants the version.
+first use, so that `import duckraft` costs nothing for a caller that only wants the version. So is what the module
+`duckdb` has, by the same names: `sql()` and the other functions, expressions, classes of errors.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -36,27 +37,43 @@ def __getattr__(name: str) -> Any:
         from duckraft.engine.admin import strategies
 
         return getattr(strategies, name)
-    raise AttributeError(f"module 'duckraft' has no attribute {name!r}")
+    # Python asks for a package here before it imports it, and tools ask for all sorts of private names.
+    if name.startswith("_") or name in _PACKAGES:
+        raise AttributeError(f"module 'duckraft' has no attribute {name!r}")
+    from duckraft.engine.dbapi.members import member
+
+    return member(name)
 
 
-def _connect(path: Any = None, *, autocommit: bool = True, **options: Any) -> Any:
+def __dir__() -> list[str]:
+    from duckraft.engine.dbapi.members import MEMBERS
+
+    return sorted({*__all__, *_DBAPI_NAMES, *_STRATEGIES, *MEMBERS})
+
+
+def _connect(
+    path: Any = None, read_only: bool = False, config: Any = None, *, autocommit: bool = True, **options: Any
+) -> Any:
     """Open the database in a directory, one in memory if no path is given, or one on a server.
 
-    path: a directory, or a URL such as `duckraft://ada@db.example.org:5433`. autocommit: as the attribute of the
-    connection. options: of `duckraft.engine.dbapi.connect`, for a database in this process. Raises duckraft.Error.
+    path: a directory, or a URL such as `duckraft://ada@db.example.org:5433`. The other arguments are those of
+    `duckraft.engine.dbapi.connect`; options: for a database in this process. Raises duckraft.Error.
     """
     from duckraft.engine import dbapi
 
+    if path is None:
+        path = options.pop("database", None)
     if not (isinstance(path, str) and "://" in path):
-        return dbapi.connect(path, autocommit=autocommit, **options)
+        return dbapi.connect(path, read_only, config, autocommit=autocommit, **options)
     if options:
         raise dbapi.InterfaceError(
             f"{', '.join(options)}: not to be chosen here for a database on a server",
             hint="What the connection needs stands in the URL, such as ?sslmode=verify-full.",
         )
+    from duckraft.engine.dbapi.connecting import connection_to
     from duckraft.proxy.client import connect_remote
 
-    return dbapi.Connection(connect_remote(path), autocommit=autocommit)
+    return connection_to(connect_remote(path), read_only, config, autocommit=autocommit)
 
 
 _connect.__name__ = _connect.__qualname__ = "connect"
@@ -70,4 +87,5 @@ _DBAPI_NAMES = frozenset(
         "Timestamp", "TimestampFromTicks",
     }
 )  # fmt: skip
+_PACKAGES = frozenset({"engine", "proxy", "shell"})
 _STRATEGIES = frozenset({"Hash", "ConsistentHash", "Range", "Directory", "Evenly", "Reference"})

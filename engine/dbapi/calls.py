@@ -1,0 +1,39 @@
+"""What is around each call of a connection: its lock, the names of errors, a watch for the person who waits."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+from typing import Any
+
+from ..errors import Error
+from .exceptions import named
+from .watching import Watch
+
+
+class Calls:
+    """Entered for each call, also within another. lock: that of the connection, which a thread can take again."""
+
+    def __init__(self, lock: AbstractContextManager[Any]) -> None:
+        self._lock = lock
+        self._depth = 0
+        self.watch: Watch | None = None
+
+    def __enter__(self) -> None:
+        self._lock.__enter__()
+        self._depth += 1
+        if self.watch is not None and self._depth == 1:
+            try:
+                self.watch.begin()
+            except BaseException:
+                self.__exit__(None, None, None)
+                raise
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        try:
+            self._depth -= 1
+            if self.watch is not None and self._depth == 0:
+                self.watch.end()
+            if isinstance(error, Error):
+                named(error)
+        finally:
+            self._lock.__exit__(None, None, None)

@@ -1,0 +1,133 @@
+"""`connect`, and the default connection on which the functions of the module `duckraft` work."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ..database import Database
+from ..errors import Error, OperationalError
+from ..types import quote_identifier
+from .connection import Connection
+from .exceptions import InvalidInputException, named
+from .relations.literals import literal
+from .sessions import AnyDatabase
+from .sharing import IN_MEMORY, Share
+
+DEFAULT = ":default:"
+_OF_OPENING = {
+    "threads": "threads",
+    "worker_threads": "threads",
+    "memory_limit": "memory_limit",
+    "max_memory": "memory_limit",
+}
+"""What `config` may have that holds for a whole database from when it is opened, and the argument that says it."""
+
+_lock = threading.Lock()
+_default: Connection | None = None
+
+
+def connect(
+    path: str | Path | None = None,
+    read_only: bool = False,
+    config: Mapping[str, Any] | None = None,
+    *,
+    database: str | Path | None = None,
+    shards: int | None = None,
+    threads: int | None = None,
+    memory_limit: str | None = None,
+    autocommit: bool = True,
+) -> Connection:
+    """Open the database in a directory (made if it is not there), or one in memory for no path or `:memory:`.
+
+    Connections of a process to one directory, or to one `:memory:name`, share a database. `:default:` gives the default
+    connection. database: DuckDB's name for `path`. read_only: its transactions may only read. config: settings.
+    shards: how many a new table gets when it does not say. threads, memory_limit: for DuckDB, such as 2 and '4GB'.
+    autocommit: as the attribute of `Connection`. Raises OperationalError subclasses that name the file and what to do.
+    """
+    if path is not None and database is not None:
+        raise InvalidInputException("path and database are two names for one argument")
+    place = path if database is None else database
+    options: dict[str, Any] = {"shards": shards, "threads": threads, "memory_limit": memory_limit}
+    if place == DEFAULT:
+        if read_only or config or not autocommit or any(options.values()):
+            raise InvalidInputException("the default connection takes no options")
+        return default_connection()
+    settings = {name.lower(): value for name, value in (config or {}).items()}
+    for name in _OF_OPENING.keys() & settings.keys():
+        value = settings.pop(name)
+        options[_OF_OPENING[name]] = (
+            int(value) if _OF_OPENING[name] == "threads" and str(value).isdigit() else value
+        )
+    try:
+        opened = _opened(place, options, must_be_there=_is_read_only(read_only, settings))
+    except Error as error:
+        raise named(error) from error.__cause__
+    return connection_to(opened, read_only, settings, autocommit=autocommit)
+
+
+def connection_to(
+    database: AnyDatabase, read_only: bool, config: Mapping[str, Any] | None, *, autocommit: bool
+) -> Connection:
+    """A connection that owns a database, here or on a server. The arguments are those of `connect`."""
+    try:
+        settings = {name.lower(): value for name, value in (config or {}).items()}
+        if _is_read_only(read_only, settings):
+            settings["default_transaction_read_only"] = "on"
+        settings.pop("access_mode", None)
+        as_sql = {quote_identifier(name): literal(value) for name, value in settings.items()}
+        connection = Connection(database, autocommit=autocommit)
+    except BaseException:
+        database.close()
+        raise
+    connection._take(as_sql)
+    return connection
+
+
+def _is_read_only(read_only: bool, settings: Mapping[str, Any]) -> bool:
+    mode = str(settings.get("access_mode", "automatic")).lower()
+    if mode not in ("automatic", "read_only", "read_write"):
+        raise InvalidInputException(f"access_mode is automatic, read_only or read_write, not {mode}")
+    return read_only or mode == "read_only"
+
+
+def _opened(place: str | Path | None, options: Mapping[str, Any], *, must_be_there: bool) -> AnyDatabase:
+    if place is None or str(place) == IN_MEMORY:
+        return Database.open(None, **options)
+    if must_be_there and not str(place).startswith(IN_MEMORY) and not any(Path(place).glob("*")):
+        raise OperationalError(
+            f"there is no database in {place} to be read",
+            sqlstate="58P01",
+            hint="Without read_only a new one is made.",
+        )
+    return Share(place, options)
+
+
+def default_connection() -> Connection:
+    """The connection of the module's functions. Unless another was set and is open, it has a database in memory."""
+    global _default
+    with _lock:
+        if _default is None or _default._closed:
+            _default = connect()
+        return _default
+
+
+def set_default_connection(connection: Connection) -> None:
+    """Have the module's functions work on this one."""
+    global _default
+    if not isinstance(connection, Connection):
+        raise InvalidInputException(f"a connection is expected, not a {type(connection).__name__}")
+    with _lock:
+        _default = connection
+
+
+def _forget() -> None:
+    """A forked process makes a default connection of its own."""
+    global _lock, _default
+    _lock, _default = threading.Lock(), None
+
+
+os.register_at_fork(after_in_child=_forget)

@@ -1,0 +1,118 @@
+"""The members of a connection that PEP 249 does not know and DuckDB's client has; also those that we lack."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from ..errors import NotSupportedError
+from ..sql.lexer import significant
+from ..sql.references import Sort, references
+from ..storage import client_types
+from ..storage.client_types import DuckDBPyType
+from ..types import quote_string
+from .appender import Appender
+from .missing import Missing
+from .relations import pieces
+from .relations.sources import Sources
+
+if TYPE_CHECKING:
+    from .connection import Connection
+
+_NO_FILE_SYSTEMS = "Read the file with pyarrow or pandas, and name the table or DataFrame in SQL."
+_NO_PROFILES = "Take EXPLAIN ANALYZE, or relation.explain('analyze')."
+_NO_STATEMENTS = "execute() takes a text with several statements."
+
+
+class Further(Sources):
+    """Part of `Connection`. Its methods raise errors.Error."""
+
+    register_filesystem, unregister_filesystem = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
+    list_filesystems, filesystem_is_registered = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
+    query_appender = Missing("Take executemany(), or name a DataFrame in the statement.")
+    enable_profiling, disable_profiling = Missing(_NO_PROFILES), Missing(_NO_PROFILES)
+    get_profiling_information = Missing(_NO_PROFILES)
+    tf = Missing("Take fetchnumpy().")
+    extract_statements = Missing(_NO_STATEMENTS)
+    abort, complete = Missing("Take interrupt()."), Missing("Take fetchall().")
+
+    array_type, list_type = staticmethod(client_types.array_type), staticmethod(client_types.list_type)
+    struct_type = row_type = staticmethod(client_types.struct_type)
+    map_type, union_type = staticmethod(client_types.map_type), staticmethod(client_types.union_type)
+    decimal_type, string_type = (
+        staticmethod(client_types.decimal_type),
+        staticmethod(client_types.string_type),
+    )
+    enum_type = Missing("Take sqltype(\"ENUM ('a', 'b')\").")
+
+    def register(self, view_name: str, python_object: object) -> Connection:
+        """Have this connection's SQL know a DataFrame, something of Arrow or a relation by a name."""
+        with self._self._between_statements():
+            self._self._runner.register(view_name, python_object)
+        return self._self
+
+    def unregister(self, view_name: str) -> Connection:
+        """Forget what `register` was given by this name."""
+        with self._self._between_statements():
+            self._self._runner.unregister(view_name)
+        return self._self
+
+    def appender(
+        self, table: str, *, columns: Sequence[str] | None = None, action: str = "insert", key: object = None
+    ) -> Appender:
+        """What takes rows for a table one by one. columns: for which it takes values, if not for all."""
+        if action != "insert" or key is not None:
+            raise NotSupportedError(
+                "an appender only inserts", hint="Take executemany() with the statement that you need."
+            )
+        return Appender(self._self, table, columns)
+
+    def create_function(
+        self,
+        name: str,
+        function: Callable[..., Any],
+        parameters: Sequence[Any] | None = None,
+        return_type: Any = None,
+        **options: Any,
+    ) -> Connection:
+        """Have this connection's SQL call a function of Python. The arguments are DuckDB's. Not with a server."""
+        with self._self._between_statements():
+            self._self._functions.create(name, function, parameters, {"return_type": return_type, **options})
+        return self._self
+
+    def remove_function(self, name: str) -> Connection:
+        """Forget what `create_function` was given by this name."""
+        with self._self._between_statements():
+            self._self._functions.remove(name)
+        return self._self
+
+    def sqltype(self, type_str: str) -> DuckDBPyType:
+        """A type by its name, also one that was made by CREATE TYPE."""
+        described = self._self.cursor().execute(f"DESCRIBE SELECT CAST(NULL AS {pieces.checked(type_str)})")
+        return client_types.sqltype(described.fetchall()[0][1])
+
+    def checkpoint(self) -> Connection:
+        """Run CHECKPOINT."""
+        return self._self.execute("CHECKPOINT").connection
+
+    def install_extension(
+        self, extension: str, *, force_install: bool = False, repository: str | None = None
+    ) -> None:
+        """Run INSTALL. repository: a name such as `community`, or a URL."""
+        source = repository and (repository if repository.isidentifier() else quote_string(repository))
+        self._self.execute(
+            f"{'FORCE ' * force_install}INSTALL {quote_string(extension)}"
+            + (f" FROM {source}" if source else "")
+        )
+
+    def load_extension(self, extension: str) -> None:
+        """Run LOAD."""
+        self._self.execute(f"LOAD {quote_string(extension)}")
+
+    def get_table_names(self, query: str, *, qualified: bool = False) -> set[str]:
+        """The tables and views that a query names, whether they are there or not."""
+        tables = (one.name for one in references(significant(query)).names if one.sort is Sort.RELATION)
+        return {".".join(name) if qualified else name[-1] for name in tables}
+
+    dtype: Any = sqltype
+    type: Any = sqltype

@@ -1,0 +1,132 @@
+"""What the module `duckraft` has by the names that the module `duckdb` has it by.
+
+Its functions are the methods of a connection: of the default one, or of that which is given as `connection=`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum
+from typing import Any
+
+from ..errors import Error
+from ..storage import client_types
+from . import exceptions
+from .appender import Appender
+from .connecting import default_connection, set_default_connection
+from .connection import Connection
+from .missing import Missing, missing
+from .relations import expressions
+from .relations.relation import Relation
+
+_OF_EXPRESSIONS = (
+    *("Expression", "CaseExpression", "CoalesceOperator", "ColumnExpression", "ConstantExpression"),
+    *("DefaultExpression", "FunctionExpression", "LambdaExpression", "SQLExpression", "StarExpression"),
+    *("coalesce", "col", "count_all", "fn", "lit", "sql_expr", "star"),
+)
+_NOT_OF_THE_MODULE = frozenset(
+    {"arraysize", "autocommit", "database", "in_transaction", "keep_definitions", "session", "shows_progress"}
+)
+_AS_FUNCTION = 'Take fn("{}", …).over(…).'
+_MISSING = {
+    **{name: _AS_FUNCTION.format(name) for name in ("row_number", "rank", "dense_rank", "ntile")},
+    **{name: _AS_FUNCTION.format(name) for name in ("lag", "lead", "first_value", "last_value")},
+    **dict.fromkeys(
+        ("tokenize", "token_type", "Statement", "StatementType"), "Take that of the module duckdb."
+    ),
+    **dict.fromkeys(("CSVLineTerminator", "RenderMode"), "Give a str in its place."),
+    **dict.fromkeys(
+        ("ExpectedResultType", "DBAPITypeObject", "build_info"), "Take that of the module duckdb."
+    ),
+    "value": "Value and its subclasses are members of duckraft itself.",
+    "version": "Take duckraft.__version__, or SELECT version() for DuckDB's.",
+    "when": "Take CaseExpression(condition, value).",
+    "experimental": "For Spark, take a connection's partitions().",
+}
+
+
+class ExplainType(Enum):
+    """What `Relation.explain` takes."""
+
+    STANDARD = 0
+    ANALYZE = 1
+
+
+def _of_connection(name: str) -> Callable[..., Any]:
+    def function(*args: Any, connection: Connection | None = None, **options: Any) -> Any:
+        member = getattr(connection or default_connection(), name)
+        return member(*args, **options) if callable(member) else member
+
+    function.__name__ = function.__qualname__ = name
+    function.__doc__ = getattr(Connection, name).__doc__
+    return function
+
+
+def _of_frame(name: str, method: str) -> Callable[..., Any]:
+    def function(df: object, *args: Any, connection: Connection | None = None, **options: Any) -> Any:
+        return getattr((connection or default_connection()).from_df(df), method)(*args, **options)
+
+    function.__name__ = function.__qualname__ = name
+    function.__doc__ = f"`Relation.{method}` of a DataFrame."
+    return function
+
+
+def _both_ways(name: str) -> Callable[..., Any]:
+    def function(frame: object = None, *, connection: Connection | None = None, **options: Any) -> Any:
+        connection = connection or default_connection()
+        if frame is None or isinstance(frame, int):
+            return getattr(connection, name)(*([] if frame is None else [frame]), **options)
+        return connection.from_df(frame)
+
+    function.__name__ = function.__qualname__ = name
+    function.__doc__ = f"The relation of a frame; without one, `Connection.{name}`."
+    return function
+
+
+_PUBLIC = {name: getattr(Connection, name) for name in dir(Connection) if not name.startswith("_")}
+
+MEMBERS: dict[str, Any] = {
+    **{
+        name: _of_connection(name)
+        for name, member in _PUBLIC.items()
+        if name not in _NOT_OF_THE_MODULE and not isinstance(member, (Missing, type))
+    },
+    **{
+        name: _of_frame(name, name)
+        for name in ("aggregate", "distinct", "filter", "limit", "order", "project")
+    },
+    **{name: _both_ways(name) for name in ("df", "arrow")},
+    "alias": _of_frame("alias", "set_alias"),
+    "query_df": _of_frame("query_df", "query"),
+    "write_csv": _of_frame("write_csv", "to_csv"),
+    **{name: getattr(expressions, name) for name in _OF_EXPRESSIONS},
+    **{
+        name: kind
+        for name, kind in vars(exceptions).items()
+        if name.endswith("Exception") and issubclass(kind, Error)
+    },
+    **client_types.VALUES,
+    "DuckDBPyConnection": Connection,
+    "DuckDBPyRelation": Relation,
+    "Relation": Relation,
+    "Appender": Appender,
+    "func": client_types.func,
+    "functional": client_types.func,
+    "PythonExceptionHandling": client_types.PythonExceptionHandling,
+    "ExplainType": ExplainType,
+    "default_connection": default_connection,
+    "set_default_connection": set_default_connection,
+    "sqltypes": client_types.sqltypes,
+    "typing": client_types.sqltypes,
+}
+
+
+def member(name: str) -> Any:
+    """What has this name. Raises AttributeError, with a hint if DuckDB has it."""
+    if name in MEMBERS:
+        return MEMBERS[name]
+    if isinstance(refused := _PUBLIC.get(name), Missing):
+        raise refused.error()
+    if name in _MISSING:
+        raise missing(name, _MISSING[name])
+    raise AttributeError(f"module 'duckraft' has no attribute {name!r}")

@@ -1,0 +1,243 @@
+"""What a relation is, and what can be done with its rows: they are taken, shown, written to a table or a file.
+
+A relation is a query with the parameters and the frames that it was given, of one connection. Promises: nothing runs
+when it is made, but its names and types are looked up then, so that a mistake is raised where it was written. Each use
+runs it anew, on the data of that moment. Leaves to others: making one relation of another (`relation.py`).
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, closing
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from ...errors import Error
+from ...results.result import Result
+from ...storage.client_types import DuckDBPyType, sqltype
+from ...storage.previews import PREVIEW_ROWS, Preview, travelling_type
+from ...types import Column, Parameters, Row
+from ..exceptions import InvalidInputException
+from ..fetching import Fetching
+from . import files, pieces
+from .literals import with_values
+from .naming import Source
+from .query import Query
+
+if TYPE_CHECKING:
+    from ..connection import Connection
+
+_DESCRIBE = "DESCRIBE "
+
+
+class Bound(Fetching):
+    """A query whose columns are known. kind: as the attribute `type`."""
+
+    def __init__(
+        self,
+        connection: Connection,
+        query: Query,
+        alias: str,
+        kind: str,
+        parameters: Parameters = None,
+        frames: Mapping[str, object] | None = None,
+    ) -> None:
+        self._connection = connection
+        self._query = query
+        self._parameters = parameters
+        self._frames = frames or {}
+        self._open: Result | None = None
+        """The rows of which `fetchone` or `fetchmany` has taken some."""
+        self.alias = alias
+        """Its name in the SQL of the next step."""
+        self.type = kind
+        """What made it, such as `FILTER_RELATION`."""
+        self._columns = self._described(query)
+
+    @property
+    def columns(self) -> list[str]:
+        """The names of the columns."""
+        return [column.name for column in self._columns]
+
+    @property
+    def types(self) -> list[DuckDBPyType]:
+        """The types of the columns."""
+        return [sqltype(column.type) for column in self._columns]
+
+    dtypes = types
+
+    @property
+    def description(self) -> list[tuple[str, DuckDBPyType, None, None, None, None, None]]:
+        """The name and type of each column, in the shape of PEP 249."""
+        return [(one.name, sqltype(one.type), None, None, None, None, None) for one in self._columns]
+
+    @property
+    def shape(self) -> tuple[int, int]:
+        """How many rows it has, which are counted now, and how many columns."""
+        return len(self), len(self._columns)
+
+    def __len__(self) -> int:
+        query = self._query if self._query.is_cut else self._query.ordered("")
+        counted = query if query.keeps_rows and not query.is_cut else query.nested(self.alias)
+        return int(self._all(counted.selecting("count(*)").text)[0][0])
+
+    def __contains__(self, name: str) -> bool:
+        return name in self.columns
+
+    def sql_query(self) -> str:
+        """Its SQL."""
+        return self._query.text
+
+    def explain(self, type: Any = "standard", *, analyze: bool = False) -> str:  # noqa: A002  (the name is DuckDB's)
+        """Its plan, as EXPLAIN has it. With `analyze`, or that as the type, it is run, and what it cost is told."""
+        analyze = analyze or str(getattr(type, "name", type)).lower() in ("analyze", "1")
+        lines = self._all(f"EXPLAIN {'ANALYZE ' * analyze}{self._query.text}")
+        return "".join(f"{line[-1]}\n" for line in lines)
+
+    # Taking rows; `Fetching` has the other ways.
+
+    def iter_rows(self, batch_size: int = 1024) -> Iterator[Row]:
+        """Its rows, in bounded memory."""
+        with closing(self._execute(self._query)) as result:
+            while True:
+                with self._lock:
+                    batch = result.fetchmany(max(batch_size, 1))
+                if not batch:
+                    return
+                yield from batch
+
+    def to_dicts(self) -> list[dict[str, Any]]:
+        """Its rows, each with its values by the names of their columns."""
+        names = self.columns
+        return [dict(zip(names, row, strict=True)) for row in self.iter_rows()]
+
+    to_df = Fetching.df
+
+    def execute(self) -> Any:
+        """Run it now, from its first row; the next fetch takes those rows. Returns the relation."""
+        self.close()
+        self._rows()
+        return self
+
+    def close(self) -> None:
+        """Give up the rows that `fetchone` or `fetchmany` has left. The next fetch runs it anew."""
+        result, self._open = self._open, None
+        if result is not None:
+            result.close()
+
+    # Showing.
+
+    def show(self, **options: Any) -> None:
+        """Print it as a box. options: `max_width`, `max_rows`, `max_col_width`, `null_value`, `render_mode`."""
+        self._preview(max(PREVIEW_ROWS, options.get("max_rows") or 0)).show(options)
+        sys.stdout.flush()
+
+    def __repr__(self) -> str:
+        return self._preview().box()
+
+    def _repr_html_(self) -> str:
+        return self._preview().html()
+
+    def _repr_mimebundle_(self, **_: object) -> dict[str, str]:
+        """Both forms from one run; a notebook would else ask for each."""
+        preview = self._preview()
+        return {"text/plain": preview.box(), "text/html": preview.html()}
+
+    def _preview(self, rows: int = PREVIEW_ROWS) -> Preview:
+        query = self._query.cut(rows, 0)
+        types = [travelling_type(column.type) for column in self._columns]
+        if types != [column.type for column in self._columns]:
+            casts = (f"CAST(#{number} AS {kind})" for number, kind in enumerate(types, start=1))
+            query = query.nested(self.alias).selecting(", ".join(casts))
+        with self._lock:
+            first = self._execute(query, as_arrow=True).fetch_arrow_table()
+        return Preview(self._columns, first)
+
+    # Writing.
+
+    def create(self, table_name: str) -> None:
+        """Make a table of its rows."""
+        self._all(f"CREATE TABLE {pieces.quoted(table_name)} AS {self._query.text}")
+
+    to_table = create
+
+    def create_view(self, view_name: str, replace: bool = True) -> Any:
+        """Make a view of it; returns the relation. One that reads frames is registered: only its connection has it."""
+        if self._frames:
+            self._connection.register(view_name, self)
+        else:
+            query = with_values(self._query.text, self._parameters)
+            sql = f"CREATE {'OR REPLACE ' * replace}VIEW {pieces.quoted(view_name)} AS {query}"
+            self._connection._run(sql, None, self._connection.messages)
+        return self
+
+    to_view = create_view
+
+    def insert_into(self, table_name: str) -> None:
+        """Add its rows to a table."""
+        self._all(f"INSERT INTO {pieces.quoted(table_name)} {self._query.text}")
+
+    def to_csv(self, file_name: Any, **options: Any) -> None:
+        """Write its rows as CSV. options: those of DuckDB's method, or of COPY."""
+        self._all(f"COPY ({self._query.text}) {files.writing('csv', file_name, options)}")
+
+    def to_parquet(self, file_name: Any, **options: Any) -> None:
+        """Write its rows as Parquet. options: those of DuckDB's method, or of COPY."""
+        self._all(f"COPY ({self._query.text}) {files.writing('parquet', file_name, options)}")
+
+    write_csv, write_parquet = to_csv, to_parquet
+
+    # Running.
+
+    @property
+    def _lock(self) -> AbstractContextManager[object]:
+        return self._connection._lock
+
+    def _rows(self) -> Result:
+        self._connection._check_open()
+        if self._open is None:
+            self._open = self._execute(self._query)
+        return self._open
+
+    def _rest(self, *, as_arrow: bool) -> Result:
+        self._connection._check_open()
+        result, self._open = self._open, None
+        return result or self._execute(self._query, as_arrow=as_arrow)
+
+    def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
+        return self._run(query.text, as_arrow=as_arrow)
+
+    def _run(self, sql: str, *, as_arrow: bool = False) -> Result:
+        """Run a statement in which its query stands."""
+        connection = self._connection
+        connection.messages.clear()
+        return connection._run(sql, self._parameters, connection.messages, self._frames, as_arrow)
+
+    def _all(self, sql: str) -> list[Row]:
+        with self._lock:
+            return self._run(sql).fetchall()
+
+    def _described(self, query: Query) -> Sequence[Column]:
+        try:
+            return [Column(row[0], row[1]) for row in self._all(_DESCRIBE + query.text)]
+        except Error as error:
+            is_inside = error.position is not None and error.position > len(_DESCRIBE)
+            error.position = (error.position or 0) - len(_DESCRIBE) if is_inside else None
+            raise
+
+    def _as_query(self, connection: Connection) -> Source:
+        """What it is in a statement of a connection. Raises InvalidInputException for another than its own."""
+        if connection._runner is not self._connection._runner:
+            raise InvalidInputException(
+                "the relation belongs to another connection",
+                hint="Make it with this connection, or hand its rows over by to_arrow_table().",
+            )
+        return Source(with_values(self._query.nested(self.alias).source, self._parameters), self._frames)
+
+    def _without_parameters(self, connection: Connection) -> Query:
+        """Its query for a statement that has the parameters of another relation."""
+        source = self._as_query(connection).sql
+        if not self._parameters:
+            return self._query
+        return replace(self._query.nested(self.alias), source=source)

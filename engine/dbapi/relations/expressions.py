@@ -1,0 +1,302 @@
+"""Expressions that are built with Python's operators: `ColumnExpression("price") * 2 > 10`.
+
+An expression is a value: its SQL, and the name and direction that it has in a list of columns or an order. Whatever
+is no expression is a constant where one is expected, a str too. Leaves to others: whether it can be bound (DuckDB).
+"""
+
+# ruff: noqa: N802  (the names of the functions are DuckDB's)
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from ...sql.lexer import Kind, significant
+from ...storage.client_types import DuckDBPyType
+from ...types import quote_identifier
+from ..exceptions import InvalidInputException
+from ..missing import Missing
+from . import pieces
+from .literals import literal
+
+_BY_NAME = 'Call a function by its name: fn("upper", col("name")).'
+_IN_SQL = "Write it in SQL, by SQLExpression()."
+
+
+def _operator(symbol: str, *, is_reflected: bool = False) -> Callable[[Expression, Any], Expression]:
+    def apply(self: Expression, other: Any) -> Expression:
+        left, right = (other, self) if is_reflected else (self, other)
+        return Expression(f"({operand(left)} {symbol} {operand(right)})")
+
+    return apply
+
+
+def _call(function: str) -> Callable[..., Expression]:
+    def apply(self: Expression, *arguments: Any) -> Expression:
+        return FunctionExpression(function, self, *arguments)
+
+    apply.__doc__ = f"`{function}` of it, and of the arguments."
+    return apply
+
+
+@dataclass(frozen=True, slots=True, eq=False, repr=False)
+class Expression:
+    """An expression of SQL. Its methods and operators give new ones."""
+
+    _sql: str
+    _alias: str = ""
+    _direction: str = ""
+    _nulls: str = ""
+    _cases: str = ""
+    """The WHEN and THEN so far, of a CASE that can have more."""
+
+    __array_ufunc__ = None
+    """So that a number of NumPy leaves `number + expression` to the expression."""
+
+    __add__, __radd__ = _operator("+"), _operator("+", is_reflected=True)
+    __sub__, __rsub__ = _operator("-"), _operator("-", is_reflected=True)
+    __mul__, __rmul__ = _operator("*"), _operator("*", is_reflected=True)
+    __truediv__, __rtruediv__ = _operator("/"), _operator("/", is_reflected=True)
+    __floordiv__, __rfloordiv__ = _operator("//"), _operator("//", is_reflected=True)
+    __mod__, __rmod__ = _operator("%"), _operator("%", is_reflected=True)
+    __and__, __rand__ = _operator("AND"), _operator("AND", is_reflected=True)
+    __or__, __ror__ = _operator("OR"), _operator("OR", is_reflected=True)
+    __lt__, __le__, __gt__, __ge__ = _operator("<"), _operator("<="), _operator(">"), _operator(">=")
+    __eq__, __ne__ = _operator("="), _operator("!=")  # type: ignore[assignment]  # They give no bool.
+    __pow__ = _call("pow")
+    like, ilike, concat = _operator("LIKE"), _operator("ILIKE"), _operator("||")
+
+    sum, min, max, count, product = _call("sum"), _call("min"), _call("max"), _call("count"), _call("product")
+    avg, mean, median, mode = _call("avg"), _call("avg"), _call("median"), _call("mode")
+    std, var, quantile = _call("stddev_samp"), _call("var_samp"), _call("quantile_disc")
+    first, last, any_value = _call("first"), _call("last"), _call("any_value")
+    arg_min, arg_max, quantile_cont = _call("arg_min"), _call("arg_max"), _call("quantile_cont")
+    array_agg, string_agg = _call("array_agg"), _call("string_agg")
+    bool_and, bool_or, bit_and, bit_or = (
+        _call("bool_and"),
+        _call("bool_or"),
+        _call("bit_and"),
+        _call("bit_or"),
+    )
+
+    entropy, kurtosis, skewness = _call("entropy"), _call("kurtosis"), _call("skewness")
+
+    dt, json, where, order_by = Missing(_BY_NAME), Missing(_BY_NAME), Missing(_IN_SQL), Missing(_IN_SQL)
+    ignore_nulls, fragment = Missing(_IN_SQL), Missing("Take str(expression).")
+
+    def __rpow__(self, other: Any) -> Expression:
+        return FunctionExpression("pow", other, self)
+
+    def __neg__(self) -> Expression:
+        return Expression(f"(-({self}))")
+
+    def __invert__(self) -> Expression:
+        return Expression(f"(NOT {self})")
+
+    def __getitem__(self, key: Any) -> Expression:
+        return Expression(f"{self}[{operand(key)}]")
+
+    __iter__ = None
+    """Python would else count through `__getitem__` for ever."""
+
+    def __bool__(self) -> NoReturn:
+        raise TypeError(
+            "an expression is neither true nor false before it runs: write &, | and ~, not and, or, not"
+        )
+
+    def __hash__(self) -> int:
+        return id(self)
+
+    def __repr__(self) -> str:
+        return self._sql
+
+    def show(self) -> None:
+        """Print its SQL."""
+        sys.stdout.write(f"{self}\n")
+
+    def get_name(self) -> str:
+        """Its alias, else the name of its column, else its SQL."""
+        return self._alias or (pieces.bare_names(self._sql) or [self._sql])[0]
+
+    def alias(self, name: str) -> Expression:
+        """With this name as a column."""
+        return replace(self, _alias=name)
+
+    def asc(self) -> Expression:
+        """In an order: the least first."""
+        return replace(self, _direction=" ASC")
+
+    def desc(self) -> Expression:
+        """In an order: the greatest first."""
+        return replace(self, _direction=" DESC")
+
+    def nulls_first(self) -> Expression:
+        """In an order: NULL before all values."""
+        return replace(self, _nulls=" NULLS FIRST")
+
+    def nulls_last(self) -> Expression:
+        """In an order: NULL behind all values."""
+        return replace(self, _nulls=" NULLS LAST")
+
+    def as_select(self) -> str:
+        """Its SQL in a list of columns."""
+        return f"{self} AS {quote_identifier(self._alias)}" if self._alias else self._sql
+
+    def as_order(self) -> str:
+        """Its SQL in an order."""
+        return self._sql + self._direction + self._nulls
+
+    def cast(self, type: Any) -> Expression:  # noqa: A002  (the name is DuckDB's)
+        """As a value of a type: its name, one of `sqltypes`, or a class of Python."""
+        return Expression(f"CAST({self} AS {type_text(type)})")
+
+    def try_cast(self, type: Any) -> Expression:  # noqa: A002
+        """As `cast`, with NULL for a value that does not fit."""
+        return Expression(f"TRY_CAST({self} AS {type_text(type)})")
+
+    def collate(self, collation: str) -> Expression:
+        """Compared by a collation."""
+        return Expression(f"({self} COLLATE {pieces.quoted(collation)})")
+
+    def between(self, lower: Any, upper: Any) -> Expression:
+        """Whether it is one of two values, or between them."""
+        return Expression(f"({self} BETWEEN {operand(lower)} AND {operand(upper)})")
+
+    def isin(self, *values: Any) -> Expression:
+        """Whether it is one of the values."""
+        return Expression(f"({self} IN ({_operands(values)}))")
+
+    def isnotin(self, *values: Any) -> Expression:
+        """Whether it is none of the values."""
+        return ~self.isin(*values)
+
+    def isnull(self) -> Expression:
+        """Whether it is NULL."""
+        return Expression(f"({self} IS NULL)")
+
+    def isnotnull(self) -> Expression:
+        """Whether it is not NULL."""
+        return Expression(f"({self} IS NOT NULL)")
+
+    is_null, is_not_null = isnull, isnotnull
+
+    def n_unique(self) -> Expression:
+        """How many different values it has."""
+        return Expression(f"count(DISTINCT {self})")
+
+    def over(self, partition_by: Any = (), order_by: Any = ()) -> Expression:
+        """A function over a window. Each argument is a column, by its name or as an expression, or a list of such."""
+        partition = ", ".join(str(one) for one in _columns(partition_by))
+        order = ", ".join(one.as_order() for one in _columns(order_by))
+        clauses = (partition and f"PARTITION BY {partition}", order and f"ORDER BY {order}")
+        return Expression(f"{self} OVER ({' '.join(filter(None, clauses))})")
+
+    def when(self, condition: Any, value: Any) -> Expression:
+        """Of a `CaseExpression`: with one more case."""
+        return _case(self._open_cases(), condition, value)
+
+    def otherwise(self, value: Any) -> Expression:
+        """Of a `CaseExpression`: with a value for where no case holds."""
+        return Expression(f"(CASE{self._open_cases()} ELSE {operand(value)} END)")
+
+    def _open_cases(self) -> str:
+        if not self._cases:
+            raise InvalidInputException(
+                f"when() and otherwise() follow CaseExpression() or when(), not {self}"
+            )
+        return self._cases
+
+    if not TYPE_CHECKING:  # They would hide the builtins from the annotations above.
+        list, str = Missing(_BY_NAME), Missing(_BY_NAME)
+
+
+def operand(value: Any) -> str:
+    """The SQL of an expression, or of a constant."""
+    return str(value) if isinstance(value, Expression) else literal(value)
+
+
+def type_text(kind: Any) -> str:
+    """A type as SQL. Its name is not looked up here: only the database knows the types that were made in it."""
+    return pieces.checked(kind) if isinstance(kind, str) else str(DuckDBPyType(kind))
+
+
+def _operands(values: Iterable[Any]) -> str:
+    return ", ".join(map(operand, values))
+
+
+def _columns(given: Any) -> list[Expression]:
+    several = given if isinstance(given, (list, tuple)) else [given]
+    return [one if isinstance(one, Expression) else ColumnExpression(one) for one in several]
+
+
+def _case(before: str, condition: Any, value: Any) -> Expression:
+    cases = f"{before} WHEN {operand(condition)} THEN {operand(value)}"
+    return Expression(f"(CASE{cases} END)", _cases=cases)
+
+
+def ColumnExpression(*names: str) -> Expression:
+    """A column by its name, before which that of its relation may be given."""
+    if not names or not all(isinstance(name, str) for name in names):
+        raise InvalidInputException(f"a column is named by one str or several, not by {names}")
+    return Expression("*" if names == ("*",) else ".".join(map(quote_identifier, names)))
+
+
+def ConstantExpression(value: Any) -> Expression:
+    """A value."""
+    return Expression(literal(value))
+
+
+def FunctionExpression(function_name: str, *arguments: Any) -> Expression:
+    """The call of a function."""
+    is_word = [lexeme.kind for lexeme in significant(function_name)] == [Kind.WORD]
+    name = pieces.checked(function_name) if is_word else pieces.quoted(function_name)
+    return Expression(f"{name}({_operands(arguments)})")
+
+
+def CaseExpression(condition: Any, value: Any) -> Expression:
+    """A value where a condition holds, else NULL; `when` and `otherwise` add to it."""
+    return _case("", condition, value)
+
+
+def StarExpression(*, exclude: Iterable[str | Expression] | None = None) -> Expression:
+    """All columns, but those named."""
+    left_out = ", ".join(map(str, _columns([exclude] if isinstance(exclude, str) else list(exclude or ()))))
+    return Expression(f"* EXCLUDE ({left_out})" if left_out else "*")
+
+
+def SQLExpression(expression: str) -> Expression:
+    """An expression that is written in SQL, perhaps with `AS name`."""
+    text, alias = pieces.checked(expression), ""
+    lexemes = significant(text)
+    if len(lexemes) > 2 and lexemes[-2].upper == "AS":
+        text, alias = pieces.checked(text[: lexemes[-2].start]), lexemes[-1].identifier
+    if len(pieces.listed(text)) != 1:
+        raise InvalidInputException(f"one expression is expected, not a list: {text}")
+    is_closed = len(lexemes) == 1 or any(one.text == "*" for one in lexemes[:1] + lexemes[-1:])
+    return Expression(text if is_closed else f"({text})", alias)
+
+
+def CoalesceOperator(*arguments: Any) -> Expression:
+    """The first of its arguments that is not NULL."""
+    return Expression(f"COALESCE({_operands(arguments)})")
+
+
+def LambdaExpression(lhs: str | tuple[str, ...], rhs: Any) -> Expression:
+    """A function of the names on the left, for the functions of lists."""
+    return Expression(f"lambda {_operands(_columns(lhs))}: {operand(rhs)}")
+
+
+def DefaultExpression() -> Expression:
+    """The default of a column, for `insert` and `update`."""
+    return Expression("DEFAULT")
+
+
+def count_all() -> Expression:
+    """The number of rows."""
+    return Expression("count(*)")
+
+
+col, lit, fn, sql_expr = ColumnExpression, ConstantExpression, FunctionExpression, SQLExpression
+star, coalesce = StarExpression, CoalesceOperator

@@ -1,0 +1,99 @@
+"""The SQL that reads and writes files, from the keywords of DuckDB's Python client, many of which are pandas'.
+
+Leaves to others: which options there are and what they mean (DuckDB), whose files they are (a server reads its own).
+"""
+
+from __future__ import annotations
+
+import csv
+import os
+from collections.abc import Mapping
+from tempfile import NamedTemporaryFile
+from typing import IO, TYPE_CHECKING, Any
+
+from ...storage import duck
+from ...storage.converting import converter
+from ...types import quote_identifier
+from ..exceptions import InvalidInputException
+from .expressions import type_text
+from .literals import literal
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+_IN_SQL = {
+    "sep": "delim",
+    "delimiter": "delim",
+    "na_values": "nullstr",
+    "na_rep": "nullstr",
+    "skiprows": "skip",
+    "quotechar": "quote",
+    "escapechar": "escape",
+    "date_format": "dateformat",
+    "timestamp_format": "timestampformat",
+    "lineterminator": "new_line",
+    "decimal": "decimal_separator",
+    "dtype": "types",
+}
+_OF_TYPES = frozenset({"types", "columns", "hive_types", "auto_type_candidates"})
+
+
+def reading(function: str, path: Any, options: Mapping[str, Any]) -> str:
+    """The call of a function that reads one file, a list of them, or those of a pattern."""
+    paths = path if isinstance(path, (list, tuple)) else [path]
+    if not all(isinstance(one, (str, os.PathLike)) for one in paths):
+        raise InvalidInputException(
+            f"{function} takes the name of a file, a list of names, or an open file, not {path!r}"
+        )
+    given = {name: _types(value) if name in _OF_TYPES else value for name, value in _renamed(options).items()}
+    if isinstance(given.get("header"), int):
+        given["header"] = bool(given["header"])
+    if isinstance(given.get("new_line"), str):
+        given["new_line"] = given["new_line"].replace("\r", "\\r").replace("\n", "\\n")
+    named = "".join(f", {quote_identifier(name)} = {literal(value)}" for name, value in given.items())
+    return f"{function}({literal(path)}{named})"
+
+
+def read_here(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Table:
+    """All rows of an open file, read in this process: no server could, and it can be read once only."""
+    content = file.read()
+    with NamedTemporaryFile() as copy, converter() as connection:
+        copy.write(content.encode() if isinstance(content, str) else content)
+        copy.flush()
+        rows = duck.relation(connection, f"FROM {reading(function, copy.name, options)}", None)
+        return duck.guarded(rows.to_arrow_table)
+
+
+def writing(file_format: str, path: Any, options: Mapping[str, Any]) -> str:
+    """What follows the query in a COPY."""
+    given = _renamed(options)
+    written = [f"FORMAT {file_format}"]
+    quoting = given.pop("quoting", csv.QUOTE_MINIMAL)
+    if quoting == csv.QUOTE_ALL or str(quoting).lower() in ("all", "force"):
+        written.append("FORCE_QUOTE *")
+    elif quoting != csv.QUOTE_MINIMAL:
+        raise InvalidInputException(f"quoting is csv.QUOTE_ALL or csv.QUOTE_MINIMAL, not {quoting!r}")
+    if columns := given.pop("partition_by", None):
+        names = [columns] if isinstance(columns, str) else columns
+        written.append(f"PARTITION_BY ({', '.join(map(quote_identifier, names))})")
+    if given.pop("overwrite", False):
+        written.append("OVERWRITE_OR_IGNORE true")  # SQL's OVERWRITE empties the whole directory.
+    written += [f"{quote_identifier(name)} {literal(value)}" for name, value in given.items()]
+    return f"TO {literal(path)} ({', '.join(written)})"
+
+
+def _renamed(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Those that were given, by the names that SQL has for them."""
+    found: dict[str, Any] = {}
+    for name, value in options.items():
+        if value is not None:
+            if _IN_SQL.get(name, name) in found:
+                raise InvalidInputException(f"{name} was given by another name too")
+            found[_IN_SQL.get(name, name)] = value
+    return found
+
+
+def _types(given: Any) -> Any:
+    if isinstance(given, Mapping):
+        return {name: type_text(kind) for name, kind in given.items()}
+    return [type_text(kind) for kind in given] if isinstance(given, (list, tuple)) else given

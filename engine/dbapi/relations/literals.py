@@ -1,0 +1,93 @@
+"""Python's values as SQL, for where a parameter cannot stand: in an expression, a view, the options of a file.
+
+Promises: a literal has the value that the parameter would have had, and nothing in it is ever read as SQL.
+"""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import os
+import uuid
+from collections.abc import Mapping
+from typing import Any
+
+from ...sql.lexer import Kind, significant
+from ...storage.client_types import Value
+from ...types import Parameters, quote_string
+from ..exceptions import InvalidInputException
+
+
+def literal(value: Any) -> str:
+    """A value as SQL. Raises InvalidInputException for one of a type that SQL has not."""
+    match value:
+        case None:
+            return "NULL"
+        case bool():
+            return "true" if value else "false"
+        case int():
+            return str(int(value)) if value >= 0 else f"({int(value)})"
+        case float():
+            return f"CAST('{float(value)!r}' AS DOUBLE)"
+        case decimal.Decimal():
+            return _decimal(value)
+        case str():
+            return _string(value)
+        case os.PathLike():
+            return literal(os.fspath(value))
+        case bytes() | bytearray() | memoryview():
+            return f"from_hex('{value.hex()}')"
+        case datetime.datetime():
+            return f"{'TIMESTAMP' if value.tzinfo is None else 'TIMESTAMPTZ'} '{value.isoformat(' ')}'"
+        case datetime.date():
+            return f"DATE '{value.isoformat()}'"
+        case datetime.time():
+            return f"{'TIME' if value.tzinfo is None else 'TIMETZ'} '{value.isoformat()}'"
+        case datetime.timedelta():
+            return f"INTERVAL '{value.days} days {value.seconds * 10**6 + value.microseconds} microseconds'"
+        case uuid.UUID():
+            return f"UUID '{value}'"
+        case list() | tuple():
+            return f"[{', '.join(map(literal, value))}]"
+        case Mapping():
+            pairs = ", ".join(f"{literal(key)}: {literal(one)}" for key, one in value.items())
+            is_struct = value and all(isinstance(key, str) for key in value)
+            return f"{{{pairs}}}" if is_struct else f"MAP {{{pairs}}}"
+        case Value():
+            return f"CAST({literal(value.object)} AS {value.type})"
+    if type(value).__module__ == "numpy" and hasattr(value, "tolist"):
+        is_temporal = value.dtype.kind in "mM"  # Of nanoseconds `tolist` makes numbers.
+        return literal((value.astype(f"{value.dtype.kind}8[us]") if is_temporal else value).tolist())
+    raise InvalidInputException(f"SQL has no value for a {type(value).__name__}")
+
+
+def _string(value: str) -> str:
+    if "\0" not in value:
+        return quote_string(value)
+    return "(" + " || chr(0) || ".join(map(quote_string, value.split("\0"))) + ")"
+
+
+def _decimal(value: decimal.Decimal) -> str:
+    if not value.is_finite():
+        return literal(float(value))
+    whole, _, fraction = f"{value.copy_abs():f}".partition(".")
+    width = max(len(whole.lstrip("0")) + len(fraction), 1)
+    return f"CAST('{value:f}' AS DECIMAL({width}, {len(fraction)}))" if width <= 38 else literal(float(value))
+
+
+def with_values(text: str, parameters: Parameters) -> str:
+    """A text, which was bound with these parameters before, with literals in their places."""
+    if not parameters:
+        return text
+    if isinstance(parameters, Mapping):
+        values = {str(name).lower(): value for name, value in parameters.items()}
+    else:
+        values = {str(number): value for number, value in enumerate(parameters, start=1)}
+    parts, end, count = [], 0, 0
+    for lexeme in significant(text):
+        if lexeme.kind is Kind.PARAMETER:
+            name = lexeme.text[1:].lower() or str(count + 1)
+            count = max(count, int(name)) if name.isdigit() else count
+            parts += [text[end : lexeme.start], f"({literal(values[name])})"]
+            end = lexeme.end
+    return "".join([*parts, text[end:]])

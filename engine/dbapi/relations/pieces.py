@@ -1,0 +1,89 @@
+"""The pieces of SQL that a relation's methods are given: a condition, a list of columns, an order.
+
+Promises: a piece that `checked` returns can stand between others and changes the meaning of none.
+Leaves to others: whether it means anything (DuckDB).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+
+from ...errors import ProgrammingError
+from ...sql.lexer import Kind, Lexeme, significant
+from ...sql.names import folded, name_at
+from ...types import quote_identifier
+from ..exceptions import ParserException
+
+_OPENING, _CLOSING = frozenset("([{"), frozenset(")]}")
+_NAMES = (Kind.WORD, Kind.QUOTED)
+
+
+def checked(text: object) -> str:
+    """A piece without the comments around it. Raises ParserException for what would reach beyond its place."""
+    if not isinstance(text, str):
+        raise ParserException(f"SQL as a str or an Expression is expected, not {type(text).__name__}")
+    lexemes, depth = significant(text), 0
+    for lexeme in lexemes:
+        depth += (lexeme.text in _OPENING) - (lexeme.text in _CLOSING)
+        if depth < 0 or lexeme.text == ";" or lexeme.kind is Kind.UNFINISHED:
+            raise ParserException(f'syntax error at or near "{lexeme.text}" in: {text}')
+    if depth or not lexemes:
+        raise ParserException(f"syntax error at the end of: {text!r}")
+    return text[lexemes[0].start : lexemes[-1].end]
+
+
+def outermost(lexemes: list[Lexeme]) -> Iterator[tuple[int, Lexeme]]:
+    """Those that are inside no brackets, and are none, each with its index."""
+    depth = 0
+    for index, lexeme in enumerate(lexemes):
+        depth += lexeme.text in _OPENING
+        if depth == 0:
+            yield index, lexeme
+        depth -= lexeme.text in _CLOSING
+
+
+def listed(text: str) -> list[str]:
+    """What stands between the commas of a list."""
+    commas = [lexeme.start for _, lexeme in outermost(significant(text)) if lexeme.text == ","]
+    parts = (text[start + 1 : end] for start, end in pairwise([-1, *commas, len(text)]))
+    return [checked(part) for part in parts if significant(part)]
+
+
+def bare_names(text: str) -> list[str] | None:
+    """The names in a list that holds nothing else; None for any other."""
+    items = [significant(item) for item in listed(text)]
+    if all(len(item) == 1 and item[0].kind in _NAMES for item in items):
+        return [item[0].identifier for item in items]
+    return None
+
+
+def mentioned(text: str) -> set[str]:
+    """Whatever in a piece may be a name, folded."""
+    return {folded(lexeme.identifier) for lexeme in significant(text) if lexeme.kind in _NAMES}
+
+
+def counts_on_columns(text: str) -> bool:
+    """Whether a piece may mean something else beside more columns: it has a star, COLUMNS or a position."""
+    before = ["", ""]
+    for lexeme in significant(text):
+        is_star = lexeme.text.startswith("*") and before[-1] in ("", ",", ".", "(", "DISTINCT")
+        if (is_star and before[-2:] != ["COUNT", "("]) or "#" in lexeme.text or lexeme.upper == "COLUMNS":
+            return True
+        before.append(lexeme.upper or lexeme.text)
+    return False
+
+
+def qualified(name: object) -> tuple[str, ...]:
+    """The parts of the name of a table. One that SQL would not take without quotes, such as `my table`, is one part."""
+    if not isinstance(name, str) or not name:
+        raise ProgrammingError(f"{name!r} is no name of a table", sqlstate="42602")
+    lexemes = significant(name)
+    found = name_at(lexemes, 0)
+    is_whole = found is not None and found[1] == len(lexemes) and lexemes[-1].end == len(name.rstrip())
+    return found[0] if found is not None and is_whole else (name,)
+
+
+def quoted(name: object) -> str:
+    """The name of a table, as SQL."""
+    return ".".join(map(quote_identifier, qualified(name)))

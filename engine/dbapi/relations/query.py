@@ -1,0 +1,190 @@
+"""The query of a relation, kept in its clauses, so that a further step becomes one more clause of the same SELECT.
+
+The planner routes and splits a plain SELECT, and gathers for one that reads from another. So `filter("id = 7")` must
+give `… WHERE id = 7`, as a person would write it. Promises: a step joins the SELECT only where that means the same as
+reading from it; everywhere else the query becomes a subquery.
+Leaves to others: what the columns are, which only the database knows (`relation.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from itertools import pairwise
+
+from ...sql.lexer import Kind, significant
+from ...sql.names import folded
+from ...types import quote_identifier
+from . import pieces
+
+_CLAUSES = ("SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT")
+_BEYOND_CLAUSES = frozenset(
+    {
+        *("UNION", "EXCEPT", "INTERSECT", "DISTINCT", "QUALIFY", "WINDOW", "SAMPLE", "TABLESAMPLE"),
+        *("OFFSET", "FETCH", "FOR", "INTO", "PIVOT", "UNPIVOT", "WITH"),
+    }
+)
+_DIRECTION = re.compile(r"(?:ASC |DESC )?(?:NULLS (?:FIRST|LAST) )?")
+
+
+@dataclass(frozen=True, slots=True)
+class Query:
+    """A SELECT.
+
+    source: what follows FROM, without `alias`. alias: the name that the relation has there, if it has one.
+    group: with its HAVING. written: the text that says all this, as long as no step has changed anything.
+    """
+
+    source: str
+    alias: str = ""
+    items: str = "*"
+    is_distinct: bool = False
+    conditions: tuple[str, ...] = ()
+    group: str = ""
+    order: str = ""
+    limit: int | None = None
+    offset: int = 0
+    written: str = ""
+
+    @property
+    def text(self) -> str:
+        """As SQL."""
+        if self.written:
+            return self.written
+        clauses = {
+            "SELECT DISTINCT" if self.is_distinct else "SELECT": self.items,
+            "FROM": self._from,
+            "WHERE": " AND ".join(f"({condition})" for condition in self.conditions),
+            "GROUP BY": self.group,
+            "ORDER BY": self.order,
+            "LIMIT": "" if self.limit is None else str(self.limit),
+            "OFFSET": str(self.offset or ""),
+        }
+        return " ".join(f"{word} {clause}" for word, clause in clauses.items() if clause)
+
+    @property
+    def _from(self) -> str:
+        return f"{self.source} AS {quote_identifier(self.alias)}" if self.alias else self.source
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether it has a LIMIT or an OFFSET."""
+        return self.limit is not None or self.offset > 0
+
+    @property
+    def keeps_rows(self) -> bool:
+        """Whether each of its rows is one of the source, with all of its columns or some."""
+        is_plain = self.items == "*" or pieces.bare_names(self.items) is not None
+        return is_plain and not self.group and not self.is_distinct
+
+    @property
+    def is_whole_source(self) -> bool:
+        """Whether it is one table, function or subquery, as that is."""
+        return bool(self.alias) and replace(self, written="") == Query(self.source, self.alias)
+
+    def of_source(self) -> Query:
+        """All that it reads from."""
+        return Query(self.source, self.alias)
+
+    def nested(self, alias: str) -> Query:
+        """A query that reads from this one, by this name."""
+        return Query(self.source if self.is_whole_source else f"({self.text})", alias)
+
+    def as_table(self, alias: str) -> str:
+        """As it stands in a FROM, by this name."""
+        return self.nested(alias)._from
+
+    def filtered(self, condition: str) -> Query:
+        """With one more condition."""
+        return replace(self, conditions=(*self.conditions, condition), written="")
+
+    def selecting(self, items: str, group: str = "") -> Query:
+        """With other columns."""
+        return replace(self, items=items, group=group, written="")
+
+    def ordered(self, order: str) -> Query:
+        """In another order."""
+        return replace(self, order=order, written="")
+
+    def distinct(self) -> Query:
+        """With each row once."""
+        return replace(self, is_distinct=True, written="")
+
+    def cut(self, limit: int | None, offset: int) -> Query:
+        """Some of the rows that it has."""
+        if self.limit is not None:
+            left = max(self.limit - offset, 0)
+            limit = left if limit is None else min(limit, left)
+        return replace(self, limit=limit, offset=self.offset + offset, written="")
+
+
+def opaque(text: str, alias: str) -> Query:
+    """A query that is taken as a whole: every step reads from it. alias: the name of its relation."""
+    return Query(f"({text})", alias, written=text)
+
+
+def read_query(text: str, alias: str) -> Query:
+    """The query in a text, in its clauses if it has no others than a `Query`. alias: the name of its relation."""
+    clauses = _clauses(text)
+    limit = clauses.get("LIMIT", "0")
+    if "FROM" not in clauses or not (limit.isascii() and limit.isdigit()):
+        return opaque(text, alias)
+    group = clauses.get("GROUP", "")
+    if "HAVING" in clauses:
+        if not group:
+            return opaque(text, alias)
+        group += f" HAVING {clauses['HAVING']}"
+    return Query(
+        clauses["FROM"],
+        items=clauses.get("SELECT", "*"),
+        conditions=(clauses["WHERE"],) if "WHERE" in clauses else (),
+        group=group,
+        order=clauses.get("ORDER", ""),
+        limit=int(limit) if "LIMIT" in clauses else None,
+        written=text,
+    )
+
+
+def _clauses(text: str) -> dict[str, str]:
+    """What stands behind each of `_CLAUSES`; nothing for a query that has more to it."""
+    lexemes = significant(text)
+    starts: list[int] = []
+    for index, lexeme in pieces.outermost(lexemes):
+        before = lexemes[index - 1].upper or lexemes[index - 1].text if index else ""
+        if before in ("AS", ".", "WITHIN"):
+            continue
+        if lexeme.upper in _BEYOND_CLAUSES:
+            return {}
+        if lexeme.upper in _CLAUSES:
+            starts.append(index)
+    found = {}
+    for start, end in pairwise([*starts, len(lexemes)]):
+        word = lexemes[start].upper
+        first = start + (2 if word in ("GROUP", "ORDER") else 1)
+        if first >= end or word in found:
+            return {}
+        found[word] = text[lexemes[first].start : lexemes[end - 1].end]
+    return found if starts[:1] == [0] else {}
+
+
+def by_position(order: str, columns: list[str]) -> str | None:
+    """An order by columns of the result, with their numbers for their names; None if it is by anything else."""
+    names, terms = [folded(column) for column in columns], []
+    for term in pieces.listed(order):
+        first, *others = significant(term)
+        direction = "".join(f"{lexeme.upper or '?'} " for lexeme in others)
+        name = folded(first.identifier)
+        is_name = first.kind is Kind.QUOTED or (first.kind is Kind.WORD and first.upper != "ALL")
+        if not is_name or names.count(name) != 1 or not _DIRECTION.fullmatch(direction):
+            return None
+        terms.append(f"{names.index(name) + 1} {direction}".rstrip())
+    return ", ".join(terms)
+
+
+def orders_by_place(order: str) -> bool:
+    """Whether an order may depend on which columns the result has, and where."""
+    firsts = (
+        next(lexeme for lexeme in significant(term) if lexeme.text != "(") for term in pieces.listed(order)
+    )
+    is_by_number = any(first.kind is Kind.NUMBER or first.upper == "ALL" for first in firsts)
+    return is_by_number or pieces.counts_on_columns(order)

@@ -1,0 +1,379 @@
+"""The steps that make one relation of another: filter, project, aggregate, order, join and the like.
+
+Promises: a relation is never changed; a step gives a new one. Its SQL is that of one SELECT as long as the steps allow
+(`query.py`), and the order of rows is kept wherever DuckDB keeps it.
+"""
+
+from __future__ import annotations
+
+import copy
+import itertools
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from ...sql.names import folded
+from ...types import quote_identifier, quote_string
+from ..exceptions import InvalidInputException
+from ..missing import Missing
+from . import pieces
+from .bound import Bound
+from .expressions import ColumnExpression, Expression, operand, type_text
+from .query import Query, by_position, opaque, orders_by_place
+from .shortcuts import Shortcuts
+
+_JOINS = {
+    **{how: how.upper() for how in ("inner", "left", "right", "full", "semi", "anti")},
+    "outer": "FULL",
+}
+_NUMBERS = frozenset(
+    {
+        *("tinyint", "smallint", "integer", "bigint", "hugeint", "float", "double", "decimal"),
+        *("utinyint", "usmallint", "uinteger", "ubigint", "uhugeint"),
+    }
+)
+_STATISTICS = ("count", "mean", "stddev", "min", "max", "median")
+_OF_NUMBERS_ONLY = frozenset({"mean", "stddev", "median"})
+_unnamed = itertools.count(1)
+
+
+def new_alias() -> str:
+    """For a relation that was given none."""
+    return f"unnamed_relation_{next(_unnamed)}"
+
+
+class Relation(Bound, Shortcuts):
+    """A query that has not run yet, and from which others are made. Its methods raise errors.Error."""
+
+    pivot = Missing("Write the PIVOT in SQL, where a relation is named by its variable.")
+    unpivot = Missing("Write the UNPIVOT in SQL, where a relation is named by its variable.")
+    materialize = Missing("Keep its rows by create(), or by from_arrow(relation.to_arrow_table()).")
+    tf = Missing("Take fetchnumpy().")
+    preview = Missing("Take str(relation.limit(n)).")
+
+    def filter(self, filter_expr: str | Expression) -> Relation:
+        """The rows for which a condition holds."""
+        condition = _sql(filter_expr, str)
+        return self._made("FILTER", self._open_for(condition).filtered(condition))
+
+    def project(self, *args: Any, groups: str = "") -> Relation:
+        """Other columns: one text as it would follow SELECT, or several names and expressions."""
+        items = _items(args)
+        if groups:
+            return self.aggregate(items, groups)
+        # Anything but a name may be a window, an aggregate or an UNNEST, or take a name that the order has.
+        is_plain = pieces.bare_names(items) is not None
+        if is_plain and not (self._query.order and orders_by_place(self._query.order)):
+            query = self._open_for(items, keeps_cut=True)
+        else:
+            query = self._open_for(items, keeps_order=False)
+        return self._made("PROJECTION", query.selecting(items))
+
+    select = project
+
+    def aggregate(self, aggr_expr: Any, group_expr: Any = "") -> Relation:
+        """One row for each group; without `group_expr`, for each value of what is no aggregate."""
+        items = _sql(aggr_expr, Expression.as_select)
+        group = _sql(group_expr, str) if isinstance(group_expr, Expression) or group_expr else "ALL"
+        query = self._open_for(f"{items}, {group}", keeps_order=False)
+        return self._made("AGGREGATE", query.selecting(items, group))
+
+    def group_by(self, *columns: str | Expression) -> Groups:
+        """The groups of rows that are alike in these columns, for `agg`."""
+        return Groups(self, _items([_column(one) for one in columns]))
+
+    def order(self, order_expr: Any) -> Relation:
+        """In an order, as it would follow ORDER BY."""
+        order = _sql(order_expr, Expression.as_order)
+        if (
+            not self._query.keeps_rows
+            and not self._query.is_cut
+            and (places := by_position(order, self.columns))
+        ):
+            return self._made("ORDER", self._query.ordered(places))
+        return self._made("ORDER", self._open_for(order).ordered(order))
+
+    def sort(self, *args: str | Expression) -> Relation:
+        """In the order of the first argument, then of the next."""
+        return self.order(args)
+
+    def limit(self, n: int, offset: int = 0) -> Relation:
+        """At most `n` rows, behind the first `offset`."""
+        return self._made("LIMIT", self._query.cut(_count(n), _count(offset)))
+
+    def head(self, n: int = 5) -> Relation:
+        """The first rows."""
+        return self.limit(n)
+
+    def offset(self, n: int) -> Relation:
+        """All rows but the first."""
+        return self._made("LIMIT", self._query.cut(None, _count(n)))
+
+    def distinct(self, on: Any = None) -> Relation:
+        """Each row once; with `on`, one row for each value of these columns."""
+        if on is not None:
+            several = on if isinstance(on, (list, tuple)) else [on]
+            keys = _sql([_column(one) for one in several], str)
+            return self._written("DISTINCT", f"SELECT DISTINCT ON ({keys}) * FROM {self._as_table()}")
+        query = self._query.nested(self.alias) if self._query.is_cut or self._query.order else self._query
+        return self._made("DISTINCT", query.distinct())
+
+    def unique(self, unique_aggr: str) -> Relation:
+        """The different values of these columns."""
+        return self.project(unique_aggr).distinct()
+
+    def sample(
+        self,
+        n: int | None = None,
+        *,
+        percent: float | None = None,
+        seed: int | None = None,
+        method: str | None = None,
+    ) -> Relation:
+        """So many of its rows, or such a share of them, by chance."""
+        if (n is None) == (percent is None):
+            raise InvalidInputException("sample() takes either n or percent")
+        size = f"{float(percent or 0)} PERCENT" if n is None else f"{_count(n)} ROWS"
+        how = pieces.checked(method or "reservoir") + ("" if seed is None else f", {_count(seed)}")
+        return self._written("PROJECTION", f"SELECT * FROM {self._as_table()} USING SAMPLE {size} ({how})")
+
+    def set_alias(self, alias: str) -> Relation:
+        """The same relation by another name."""
+        other = copy.copy(self)
+        other.alias, other.type, other._open = alias, "SUBQUERY_RELATION", None
+        if self._query.is_whole_source and not self._query.written:
+            other._query = self._query.nested(alias)
+        return other
+
+    # Columns.
+
+    def __getitem__(self, name: str) -> Relation:
+        return self.project(ColumnExpression(name))
+
+    __iter__ = None
+    """Python would else count through `__getitem__`. `iter_rows` gives the rows."""
+
+    def __getattr__(self, name: str) -> Relation:
+        if not name.startswith("_") and name in self:
+            return self[name]
+        member = getattr(type(self), name, None)
+        if isinstance(member, Missing):
+            raise member.error()
+        raise AttributeError(f"the relation has no member or column {name!r}", name=name, obj=self)
+
+    def select_types(self, types: Iterable[Any]) -> Relation:
+        """The columns that have one of these types."""
+        wanted = {str(self._connection.sqltype(type_text(kind))) for kind in types}
+        names = [name for name, kind in zip(self.columns, self.types, strict=True) if str(kind) in wanted]
+        if not names:
+            raise InvalidInputException(f"no column has one of the types {sorted(wanted)}")
+        return self.project(*map(ColumnExpression, names))
+
+    select_dtypes = select_types
+
+    def drop(self, *columns: str) -> Relation:
+        """Without these columns."""
+        return self.project(f"* EXCLUDE ({', '.join(map(quote_identifier, columns))})")
+
+    def rename(self, **columns: str) -> Relation:
+        """With other names: `old="new"`."""
+        pairs = (f"{quote_identifier(old)} AS {quote_identifier(new)}" for old, new in columns.items())
+        return self.project(f"* RENAME ({', '.join(pairs)})")
+
+    def with_columns(self, **columns: Any) -> Relation:
+        """With these columns, in the places of those that have their names, or at the end."""
+        known = set(map(folded, self.columns))
+        items = {name: f"{operand(value)} AS {quote_identifier(name)}" for name, value in columns.items()}
+        replaced = ", ".join(item for name, item in items.items() if folded(name) in known)
+        added = [item for name, item in items.items() if folded(name) not in known]
+        return self.project(", ".join([f"* REPLACE ({replaced})" if replaced else "*", *added]))
+
+    def unnest(self, *columns: str) -> Relation:
+        """A row for each element of the lists in these columns."""
+        return self.with_columns(
+            **{name: Expression(f"unnest({quote_identifier(name)})") for name in columns}
+        )
+
+    def describe(self) -> Relation:
+        """Of each column how many values it has, their mean and deviation, the least, the greatest, the median."""
+        items = [f"unnest([{', '.join(map(quote_string, _STATISTICS))}]) AS aggr"]
+        for name, kind in zip(map(quote_identifier, self.columns), self.types, strict=True):
+            if kind.id in _NUMBERS:
+                values = [f"{function}({name})::DOUBLE" for function in _STATISTICS]
+            else:
+                values = [
+                    "NULL" if one in _OF_NUMBERS_ONLY else f"{one}({name})::VARCHAR" for one in _STATISTICS
+                ]
+            items.append(f"unnest([{', '.join(values)}]) AS {name}")
+        return self._written("PROJECTION", f"SELECT {', '.join(items)} FROM {self._as_table()}")
+
+    # Two relations.
+
+    def join(self, other_rel: Relation, condition: Any, how: str = "inner") -> Relation:
+        """Joined by a condition, or by the columns that `condition` lists.
+
+        how: `inner`, `left`, `right`, `outer` or `full`, `semi`, `anti`.
+        """
+        kind = _JOINS.get(str(how).strip().lower())
+        if kind is None:
+            raise InvalidInputException(f"{how!r} is no kind of join: there are {', '.join(_JOINS)}")
+        text = _sql(condition, str)
+        names = pieces.bare_names(text) if text.lower() not in ("true", "false") else None
+        is_using = names is not None and not isinstance(condition, Expression)
+        return self._joined("JOIN", f"{kind} JOIN", other_rel, f" {'USING' if is_using else 'ON'} ({text})")
+
+    def cross(self, other_rel: Relation) -> Relation:
+        """Each of its rows with each of the other's."""
+        return self._joined("CROSS_PRODUCT", "CROSS JOIN", other_rel, "")
+
+    def union(self, union_rel: Relation) -> Relation:
+        """Its rows and the other's, all of them."""
+        return self._combined("UNION ALL", union_rel)
+
+    def union_by_name(self, other: Relation, all: bool = True) -> Relation:  # noqa: A002  (the name is DuckDB's)
+        """As `union`, with columns that are matched by their names."""
+        return self._combined(f"UNION {'ALL ' * all}BY NAME", other)
+
+    def except_(self, other_rel: Relation) -> Relation:
+        """Its rows, less one for each that the other has."""
+        return self._combined("EXCEPT ALL", other_rel)
+
+    def intersect(self, other_rel: Relation) -> Relation:
+        """The rows that both have, as often as both have them."""
+        return self._combined("INTERSECT ALL", other_rel)
+
+    def query(self, virtual_table_name: str, sql_query: str) -> Relation | None:
+        """As `Connection.sql`, of a text in which the relation has this name."""
+        return self._connection._sql(sql_query, "", None, {virtual_table_name: self})
+
+    def map(self, map_function: Callable[[Any], Any], *, schema: Mapping[str, Any] | None = None) -> Relation:
+        """What a function makes of its rows as one DataFrame. It is called now. schema: the columns and types."""
+        mapped = self._connection.from_df(map_function(self.df()))
+        if schema is None:
+            return mapped
+        return mapped.project(
+            *(ColumnExpression(name).cast(kind).alias(name) for name, kind in schema.items())
+        )
+
+    # Tables.
+
+    def insert(self, values: Sequence[Any]) -> None:
+        """Add one row to the table that it is."""
+        places = [str(value) if isinstance(value, Expression) else "?" for value in values]
+        given = [value for value in values if not isinstance(value, Expression)]
+        self._connection.execute(f"INSERT INTO {self._table('insert')} VALUES ({', '.join(places)})", given)
+
+    def update(self, set: Mapping[str, Any], *, condition: str | Expression | None = None) -> None:  # noqa: A002
+        """Give columns of the table that it is new values, in all rows or where a condition holds."""
+        changes = ", ".join(f"{quote_identifier(name)} = {operand(value)}" for name, value in set.items())
+        where = "" if condition is None else f" WHERE ({_sql(condition, str)})"
+        self._all(f"UPDATE {self._table('update')} AS {quote_identifier(self.alias)} SET {changes}{where}")
+
+    def _table(self, method: str) -> str:
+        if self.type != "TABLE_RELATION":
+            raise InvalidInputException(f"{method}() is for a relation that table() has given")
+        return self._query.source
+
+    # Making the next one.
+
+    def _open_for(self, piece: str, *, keeps_order: bool = True, keeps_cut: bool = False) -> Query:
+        """The query to which a step with this piece can be added: its own, or one that reads from that.
+
+        keeps_order, keeps_cut: whether the step means the same before an ORDER BY, and before a LIMIT, as behind it.
+        """
+        query, names = self._query, pieces.mentioned(piece)
+        fits = (
+            query.keeps_rows
+            and (keeps_order or not query.order)
+            and (keeps_cut or not query.is_cut)
+            and (query.alias == self.alias or folded(self.alias) not in names)
+            and (query.items == "*" or self._hides_nothing_of(piece))
+        )
+        return query if fits else query.nested(self.alias)
+
+    def _hides_nothing_of(self, piece: str) -> bool:
+        """Whether a piece means the same beside the columns that a projection has left out."""
+        shown = set(map(folded, self.columns))
+        if len(shown) < len(self._columns) or pieces.counts_on_columns(piece) or self._parameters:
+            return False
+        hidden = {folded(column.name) for column in self._described(self._query.of_source())} - shown
+        return not pieces.mentioned(piece) & {*hidden, folded(self.alias)}
+
+    def _as_table(self) -> str:
+        return self._query.as_table(self.alias)
+
+    def _made(self, kind: str, query: Query) -> Relation:
+        return Relation(
+            self._connection, query, self.alias, f"{kind}_RELATION", self._parameters, self._frames
+        )
+
+    def _written(self, kind: str, text: str) -> Relation:
+        return self._made(kind, opaque(text, self.alias))
+
+    def _joined(self, kind: str, words: str, other: Relation, condition: str) -> Relation:
+        right = _relation(other)._without_parameters(self._connection).as_table(other.alias)
+        if folded(self.alias) == folded(other.alias):
+            raise InvalidInputException(
+                f'both relations have the alias "{self.alias}"',
+                hint="Give one of them another, by set_alias().",
+            )
+        is_join = (
+            self.type in ("JOIN_RELATION", "CROSS_PRODUCT_RELATION")
+            and self._query == self._query.of_source()
+        )
+        is_open = is_join and folded(self.alias) not in pieces.mentioned(condition)
+        left = self._query.source if is_open else self._as_table()
+        return self._of_both(kind, Query(f"{left} {words} {right}{condition}"), new_alias(), other)
+
+    def _combined(self, words: str, other: Relation) -> Relation:
+        right = _relation(other)._without_parameters(self._connection).text
+        text = f"({self._query.text}) {words} ({right})"
+        return self._of_both("SET_OPERATION", opaque(text, self.alias), self.alias, other)
+
+    def _of_both(self, kind: str, query: Query, alias: str, other: Relation) -> Relation:
+        frames = {**self._frames, **other._frames}
+        return Relation(self._connection, query, alias, f"{kind}_RELATION", self._parameters, frames)
+
+
+@dataclass(frozen=True, slots=True)
+class Groups:
+    """What `Relation.group_by` gives. keys: as they follow SELECT."""
+
+    relation: Relation
+    keys: str
+
+    def agg(self, *aggregates: str | Expression) -> Relation:
+        """One row for each group: its keys, and these."""
+        positions = ", ".join(str(number + 1) for number in range(len(pieces.listed(self.keys))))
+        return self.relation.aggregate([self.keys, *aggregates], positions)
+
+
+def _sql(given: Any, of_expression: Callable[[Expression], str]) -> str:
+    """SQL, an expression, or a list of either, as one piece."""
+    several = given if isinstance(given, (list, tuple)) else [given]
+    parts = [of_expression(one) if isinstance(one, Expression) else pieces.checked(one) for one in several]
+    return ", ".join(pieces.listed(pieces.checked(", ".join(parts))))
+
+
+def _items(given: Sequence[Any]) -> str:
+    """The arguments of `project` as they follow SELECT: one text is SQL, several are names."""
+    return _sql(given[0] if len(given) == 1 else [_column(one) for one in given], Expression.as_select)
+
+
+def _column(given: Any) -> Any:
+    return ColumnExpression(given) if isinstance(given, str) else given
+
+
+def _count(number: Any) -> int:
+    if not hasattr(number, "__index__") or number < 0:
+        raise InvalidInputException(f"{number!r} is no number from 0 on")
+    return int(number)
+
+
+def _relation(other: object) -> Relation:
+    if not isinstance(other, Relation):
+        raise InvalidInputException(
+            f"a relation is expected, not a {type(other).__name__}",
+            hint="from_df() and from_arrow() make one of a frame.",
+        )
+    return other

@@ -1,0 +1,214 @@
+"""The methods of a relation that are named after an aggregate or a window function, such as `sum` and `rank`.
+
+They share their arguments. expression: a column or any SQL, or a list of them with commas. groups: what follows GROUP
+BY. window_spec: `OVER (…)`, in place of groups. projected_columns: what the result has before the function's values.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from ..exceptions import InvalidInputException
+from . import pieces
+from .literals import literal
+
+if TYPE_CHECKING:
+    from .relation import Relation
+
+
+def _aggregate(function: str) -> Callable[..., Relation]:
+    def method(
+        self: Shortcuts, expression: str, groups: str = "", window_spec: str = "", projected_columns: str = ""
+    ) -> Relation:
+        return self._calling(function, expression, "", groups, window_spec, projected_columns)
+
+    method.__doc__ = f"`{function}` of each expression."
+    return method
+
+
+def _by_position(function: str) -> Callable[..., Relation]:
+    def method(self: Shortcuts, expression: str, groups: str = "", projected_columns: str = "") -> Relation:
+        return self._calling(function, expression, "", groups, "", projected_columns)
+
+    method.__doc__ = f"`{function}` of each expression."
+    return method
+
+
+def _of_two(function: str) -> Callable[..., Relation]:
+    def method(
+        self: Shortcuts,
+        arg_column: str,
+        value_column: str,
+        groups: str = "",
+        window_spec: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        more = f", {pieces.checked(value_column)}"
+        return self._calling(function, arg_column, more, groups, window_spec, projected_columns)
+
+    method.__doc__ = f"`{function}`: the one column, in the row that the other one picks."
+    return method
+
+
+def _quantile(function: str) -> Callable[..., Relation]:
+    def method(
+        self: Shortcuts,
+        expression: str,
+        q: float | list[float] = 0.5,
+        groups: str = "",
+        window_spec: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        shares = f"[{', '.join(map(_share, q))}]" if isinstance(q, list) else _share(q)
+        return self._calling(function, expression, f", {shares}", groups, window_spec, projected_columns)
+
+    method.__doc__ = f"`{function}` of each expression, at one share of the rows or at several."
+    return method
+
+
+def _share(share: float) -> str:
+    """With six places, which is how DuckDB names the column, or with all that it has."""
+    return f"{share:f}" if float(f"{share:f}") == share else repr(float(share))
+
+
+def _ranking(function: str) -> Callable[..., Relation]:
+    def method(self: Shortcuts, window_spec: str, projected_columns: str = "") -> Relation:
+        return self._calling(function, None, "", "", window_spec, projected_columns)
+
+    method.__doc__ = f"`{function}` of each row in its window."
+    return method
+
+
+def _at_edge(function: str) -> Callable[..., Relation]:
+    def method(
+        self: Shortcuts, expression: str, window_spec: str = "", projected_columns: str = ""
+    ) -> Relation:
+        return self._calling(function, expression, "", "", window_spec, projected_columns)
+
+    method.__doc__ = f"`{function}` of each expression in the window."
+    return method
+
+
+def _shifted(function: str) -> Callable[..., Relation]:
+    def method(
+        self: Shortcuts,
+        expression: str,
+        window_spec: str,
+        offset: int = 1,
+        default_value: str = "NULL",
+        ignore_nulls: bool = False,
+        projected_columns: str = "",
+    ) -> Relation:
+        more = f", {literal(offset)}, {pieces.checked(default_value)}{' IGNORE NULLS' * ignore_nulls}"
+        return self._calling(function, expression, more, "", window_spec, projected_columns)
+
+    method.__doc__ = f"`{function}`: each expression in another row of the window."
+    return method
+
+
+class Shortcuts(ABC):
+    """What can be projected and aggregated."""
+
+    @abstractmethod
+    def project(self, *args: Any, groups: str = "") -> Relation:
+        """Other columns."""
+
+    @abstractmethod
+    def aggregate(self, aggr_expr: Any, group_expr: Any = "") -> Relation:
+        """One row for each group."""
+
+    def _calling(
+        self, function: str, expression: str | None, more: str, groups: str, window: str, projected: str
+    ) -> Relation:
+        """more: what follows each expression inside the parentheses."""
+        if groups and window:
+            raise InvalidInputException("groups and window_spec cannot both be given")
+        arguments = [""] if expression is None else pieces.listed(pieces.checked(expression))
+        over = f" {pieces.checked(window)}" if window else ""
+        items = [pieces.checked(projected)] if projected else []
+        items += [f"{function}({argument}{more}){over}" for argument in arguments]
+        return self.project(", ".join(items)) if window else self.aggregate(", ".join(items), groups)
+
+    def apply(
+        self,
+        function_name: str,
+        function_aggr: str,
+        group_expr: str = "",
+        function_parameter: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        """Any function of each expression. function_parameter: its further arguments."""
+        more = f", {pieces.checked(function_parameter)}" if function_parameter else ""
+        return self._calling(
+            pieces.checked(function_name), function_aggr, more, group_expr, "", projected_columns
+        )
+
+    def string_agg(
+        self,
+        expression: str,
+        sep: str = ",",
+        groups: str = "",
+        window_spec: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        """The values of each expression in one text."""
+        return self._calling(
+            "string_agg", expression, f", {literal(sep)}", groups, window_spec, projected_columns
+        )
+
+    def bitstring_agg(
+        self,
+        expression: str,
+        min: int | None = None,  # noqa: A002  (the name is DuckDB's)
+        max: int | None = None,  # noqa: A002
+        groups: str = "",
+        window_spec: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        """A bit for each number from `min` to `max`, set for those that occur."""
+        more = "".join(f", {literal(bound)}" for bound in (min, max) if bound is not None)
+        return self._calling("bitstring_agg", expression, more, groups, window_spec, projected_columns)
+
+    def value_counts(self, expression: str, groups: str = "") -> Relation:
+        """Each value, and how often it occurs."""
+        return self._calling("count", expression, "", groups, "", expression)
+
+    def n_tile(self, window_spec: str, num_buckets: int, projected_columns: str = "") -> Relation:
+        """In which of so many equal parts of its window each row is."""
+        return self._calling("ntile", literal(num_buckets), "", "", window_spec, projected_columns)
+
+    def nth_value(
+        self,
+        expression: str,
+        window_spec: str,
+        offset: int,
+        ignore_nulls: bool = False,
+        projected_columns: str = "",
+    ) -> Relation:
+        """Each expression in the row of the window that has this number."""
+        more = f", {literal(offset)}{' IGNORE NULLS' * ignore_nulls}"
+        return self._calling("nth_value", expression, more, "", window_spec, projected_columns)
+
+    any_value = _aggregate("any_value")
+    arg_max, arg_min = _of_two("arg_max"), _of_two("arg_min")
+    avg = mean = _aggregate("avg")
+    bit_and, bit_or, bit_xor = _aggregate("bit_and"), _aggregate("bit_or"), _aggregate("bit_xor")
+    bool_and, bool_or = _aggregate("bool_and"), _aggregate("bool_or")
+    count, sum, product = _aggregate("count"), _aggregate("sum"), _aggregate("product")
+    favg, fsum = _aggregate("favg"), _aggregate("fsum")
+    first, last, geomean = _by_position("first"), _by_position("last"), _by_position("geomean")
+    histogram, list = _aggregate("histogram"), _aggregate("list")
+    min, max, median, mode = _aggregate("min"), _aggregate("max"), _aggregate("median"), _aggregate("mode")
+    quantile = quantile_disc = _quantile("quantile_disc")
+    quantile_cont = _quantile("quantile_cont")
+    std = stddev = stddev_samp = _aggregate("stddev_samp")
+    var = variance = var_samp = _aggregate("var_samp")
+    stddev_pop, var_pop = _aggregate("stddev_pop"), _aggregate("var_pop")
+
+    row_number, rank = _ranking("row_number"), _ranking("rank")
+    dense_rank = rank_dense = _ranking("dense_rank")
+    percent_rank, cume_dist = _ranking("percent_rank"), _ranking("cume_dist")
+    first_value, last_value = _at_edge("first_value"), _at_edge("last_value")
+    lag, lead = _shifted("lag"), _shifted("lead")

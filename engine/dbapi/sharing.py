@@ -1,0 +1,195 @@
+"""The databases that several connections of this process share: those in directories, and those in memory with a name.
+
+Promises: a directory is one database however its path is written. It is open from its first `Share` until its last was
+closed or became garbage. A forked process knows none of its parent's. Leaves to others: keeping other processes out
+(`storage/directory.py`).
+"""
+
+from __future__ import annotations
+
+import _thread
+import atexit
+import os
+import threading
+import weakref
+from collections import deque
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from ..database import Database
+from ..errors import Error, InterfaceError
+from ..session import Session
+from .exceptions import ConnectionException
+
+IN_MEMORY = ":memory:"
+
+
+@dataclass(eq=False)
+class _Shared:
+    """A place for a database.
+
+    key: a name, or a path without links. lock: held while the database is opened or closed. takers: who have it, or
+    wait for it. directory: the device and inode that the path led to.
+    """
+
+    key: str
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    takers: int = 0
+    database: Database | None = None
+    options: Mapping[str, Any] = field(default_factory=dict)
+    directory: tuple[int, int] | None = None
+
+    @property
+    def has_lost_directory(self) -> bool:
+        """Whether that was removed since it was opened, or another one put in its place."""
+        return self.directory is not None and self.directory != _identity(self.key)
+
+
+@dataclass(eq=False)
+class _Taken:
+    """What one `Share` must give back."""
+
+    shared: _Shared
+    sessions: weakref.WeakSet[Session] = field(default_factory=weakref.WeakSet)
+    process: int = field(default_factory=os.getpid)
+
+
+_lock = threading.Lock()
+_places: dict[str, _Shared] = {}
+_dropped: deque[_Taken] = deque()
+"""Of shares that became garbage. That may happen in any thread, with any lock held, so another gives them back."""
+_tidying = threading.Lock()
+_has_ended = False
+
+
+class Share:
+    """One hold on a database, for a connection and its duplicates. Raises as `Database.open`, and ConnectionException.
+
+    place: a directory, or `:memory:` and a name. options: of `Database.open`; None for what was not asked for.
+    """
+
+    def __init__(self, place: str | Path, options: Mapping[str, Any]) -> None:
+        _tidy()
+        is_in_memory = isinstance(place, str) and place.startswith(IN_MEMORY)
+        key = str(place) if is_in_memory else os.path.realpath(place)
+        with _lock:
+            shared = _places.get(key)
+            if shared is None or shared.has_lost_directory:
+                shared = _places[key] = _Shared(key)
+            shared.takers += 1
+        self._taken = _Taken(shared)
+        try:
+            with shared.lock:
+                self.database = _opened(shared, None if is_in_memory else place, options)
+        except BaseException:
+            _give_back(self._taken)
+            raise
+        self._when_garbage = weakref.finalize(self, _drop, self._taken)
+        self._when_garbage.atexit = False  # What was committed is in the logs.
+        self._is_closed = False
+
+    def session(self) -> Session:
+        """A new session."""
+        if self._is_closed:
+            raise InterfaceError("the database is closed")
+        session = self.database.session()
+        self._taken.sessions.add(session)
+        return session
+
+    def keep(self) -> None:
+        """Hold on even as garbage: the program has got the database or a session, and may use it without us."""
+        self._when_garbage.detach()
+
+    def close(self) -> None:
+        """Close its sessions, and the database if nobody else has it. Closing twice is fine."""
+        with _lock:
+            was_closed, self._is_closed = self._is_closed, True
+        if not was_closed:
+            self._when_garbage.detach()
+            _tidy()
+            _give_back(self._taken)
+
+
+def _opened(shared: _Shared, path: str | Path | None, options: Mapping[str, Any]) -> Database:
+    database = shared.database
+    if database is None or database.closed:
+        database = Database.open(path, **options)
+        shared.database, shared.options = database, options
+        shared.directory = None if path is None else _identity(shared.key)
+    has = {**shared.options, "shards": database.catalog.default_shards}
+    for name, value in options.items():
+        if value is not None and value != has[name]:
+            raise ConnectionException(
+                f"this process has the database open with {name}={has[name]!r}, not {value!r}",
+                sqlstate="08001",
+                hint=f"Leave {name} out, or close the other connections first.",
+            )
+    return database
+
+
+def _identity(path: str) -> tuple[int, int] | None:
+    try:
+        found = Path(path).stat()
+    except OSError:
+        return None
+    return found.st_dev, found.st_ino
+
+
+def _give_back(taken: _Taken) -> None:
+    shared = taken.shared
+    sessions = list(taken.sessions)
+    for session in sessions:
+        session.cancel()
+    for session in sessions:
+        session.close()
+    with shared.lock:
+        with _lock:
+            shared.takers -= 1
+            if shared.takers > 0:
+                return
+        database, shared.database = shared.database, None
+        try:
+            if database is not None:
+                database.close()
+        finally:
+            with _lock:
+                if shared.takers == 0 and _places.get(shared.key) is shared:
+                    del _places[shared.key]
+
+
+def _drop(taken: _Taken) -> None:
+    if taken.process == os.getpid() and not _has_ended:
+        _dropped.append(taken)
+        with suppress(RuntimeError):  # No thread is to be had: it is left to who connects or closes next.
+            _thread.start_new_thread(_tidy, ())  # `threading` takes locks.
+
+
+def _tidy() -> None:
+    """Give back what became garbage, or wait for who does."""
+    with _tidying:
+        while _dropped:
+            with suppress(Error):  # Nobody is left to be told, and the logs have what the files may lack.
+                taken = _dropped.popleft()
+                if not taken.shared.has_lost_directory:  # Closing would write into another database.
+                    _give_back(taken)
+
+
+def _forget() -> None:
+    global _lock, _tidying
+    _lock, _tidying = threading.Lock(), threading.Lock()
+    _places.clear()
+    _dropped.clear()
+
+
+def _end() -> None:
+    """The interpreter must not end under a thread that is inside DuckDB: wait for it, and let none begin."""
+    global _has_ended
+    _has_ended = True
+    _tidy()
+
+
+os.register_at_fork(after_in_child=_forget)
+atexit.register(_end)

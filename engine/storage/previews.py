@@ -1,0 +1,96 @@
+"""The first rows of a query, for a person in a Python session: as DuckDB's box, and as a table of HTML.
+
+Promises: values read as DuckDB prints them, and none is ever taken for HTML.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from html import escape
+from typing import TYPE_CHECKING, Any
+
+from ..types import Column, quote_identifier
+from . import duck
+from .printing import connection_for
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+PREVIEW_ROWS = 10_000
+"""So many are read; DuckDB's box says of as many that there may be more."""
+
+_EDGE_ROWS = 10
+_CELL_CHARACTERS = 200
+_NUMBERS = ("INT", "INTEGER", "FLOAT", "DOUBLE", "BIGNUM")
+_LOST_IN_ARROW = re.compile(
+    r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|\b(?:BIT|BIGNUM|UHUGEINT|TIME WITH TIME ZONE)(?=[\[,)]|$)"""
+)
+
+
+def travelling_type(kind: str) -> str:
+    """The type as which values must come for a preview: with texts where Arrow would not bring them back."""
+    return _LOST_IN_ARROW.sub(lambda part: part[1] or "VARCHAR", kind)
+
+
+class Preview:
+    """Rows that have left their database. columns: with the types that they had there. Raises errors.Error."""
+
+    def __init__(self, columns: Sequence[Column], rows: pa.Table) -> None:
+        self._columns = columns
+        self._count: int = rows.num_rows
+        self._connection = connection_for(rows.schema)
+        # Columns of a result may have the same name; those of a table may not.
+        numbered = rows.rename_columns([str(number) for number in range(rows.num_columns)])
+        self._rows = duck.guarded(lambda: self._connection.from_arrow(numbered))
+
+    def box(self) -> str:
+        """As a text."""
+        return duck.guarded(lambda: str(self._typed()))
+
+    def show(self, options: Mapping[str, Any]) -> None:
+        """Have DuckDB print it. options: of its method `show`."""
+        duck.guarded(lambda: self._typed().show(**options))
+
+    def html(self) -> str:
+        """The rows at both ends, and how many there are."""
+        is_whole = self._count <= 2 * _EDGE_ROWS
+        body = self._html_rows(self._count if is_whole else _EDGE_ROWS, 0)
+        if not is_whole:
+            body += "<tr>" + '<td style="text-align: center">⋮</td>' * len(self._columns) + "</tr>"
+        if not is_whole and self._count < PREVIEW_ROWS:  # Else the last rows that were read are not the last.
+            body += self._html_rows(_EDGE_ROWS, self._count - _EDGE_ROWS)
+        head = "".join(
+            f'<th style="{_aligned(column)}">{escape(column.name)}<br>'
+            f'<small style="font-weight: normal">{escape(_short(column.type.lower()))}</small></th>'
+            for column in self._columns
+        )
+        count = f"{self._count:,} row{'s' * (self._count != 1)}{' or more' * (self._count >= PREVIEW_ROWS)}"
+        return f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table><small>{count}</small>"
+
+    def _html_rows(self, count: int, offset: int) -> str:
+        texts = ", ".join(f"CAST({value} AS VARCHAR)" for value in self._values())
+        rows = duck.guarded(lambda: self._rows.limit(count, offset).project(texts).fetchall())
+        return "".join(f"<tr>{''.join(map(_cell, self._columns, row))}</tr>" for row in rows)
+
+    def _values(self) -> list[str]:
+        """Arrow has fewer types: a UUID has come as a text, as has all that `travelling_type` names."""
+        return [f'CAST("{number}" AS {column.type})' for number, column in enumerate(self._columns)]
+
+    def _typed(self) -> duck.Relation:
+        names = (quote_identifier(column.name) for column in self._columns)
+        return self._rows.project(", ".join(map("{} AS {}".format, self._values(), names)))
+
+
+def _cell(column: Column, text: str | None) -> str:
+    shown = '<span style="opacity: 0.5">NULL</span>' if text is None else escape(_short(text))
+    return f'<td style="{_aligned(column)}">{shown}</td>'
+
+
+def _short(text: str) -> str:
+    return text if len(text) <= _CELL_CHARACTERS else text[:_CELL_CHARACTERS] + "…"
+
+
+def _aligned(column: Column) -> str:
+    is_decimal = column.type.startswith("DECIMAL(") and column.type.endswith(")")
+    return f"text-align: {'right' if is_decimal or column.type.endswith(_NUMBERS) else 'left'}"

@@ -1,0 +1,46 @@
+"""Python's values as SQL."""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import uuid
+from typing import Any
+
+import numpy as np
+import pytest
+
+from duckraft.engine.dbapi.relations.literals import literal, with_values
+from duckraft.engine.errors import ProgrammingError
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        *(None, True, -5, 2**70, 0.1, float("-inf"), "it's -- \\ \0 ü", b"\x00\xff", uuid.UUID(int=7)),
+        *map(decimal.Decimal, ("-0.050", "1E+3", "0", "1234567890123456789012345678901234.5678")),
+        *(datetime.date(1, 2, 3), datetime.time(1, 2, 3, 4), datetime.datetime(2030, 1, 2, 3, 4, 5, 6)),
+        *(datetime.datetime(2030, 1, 2, tzinfo=datetime.UTC), datetime.timedelta(days=-1, microseconds=5)),
+        *([], [[1], [None]], {"a'": 1, "b": ["x"]}, {1: "one"}),
+    ],
+    ids=repr,
+)
+def test_a_literal_has_its_value(plain: Any, value: Any) -> None:
+    assert plain.execute(f"SELECT {literal(value)}").fetchall() == [(value,)]
+
+
+def test_values_of_numpy_are_those_of_python() -> None:
+    assert literal(np.array([1, 2])) == "[1, 2]"
+    assert literal(np.float64(0.5)) == literal(0.5)
+    assert literal(np.datetime64("2030-01-02T03:04:05", "ns")) == "TIMESTAMP '2030-01-02 03:04:05'"
+
+
+def test_what_is_no_value_is_refused() -> None:
+    with pytest.raises(ProgrammingError, match="no value for a set"):
+        literal({1})
+
+
+def test_parameters_are_replaced_where_they_are_parameters() -> None:
+    assert with_values("SELECT ?, '?', ? -- ?", [1, "?"]) == "SELECT (1), '?', ('?') -- ?"
+    assert with_values("SELECT $2, $1, $2", (1, 2)) == "SELECT (2), (1), (2)"
+    assert with_values("SELECT $Name", {"name": None}) == "SELECT (NULL)"

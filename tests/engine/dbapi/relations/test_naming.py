@@ -1,0 +1,64 @@
+"""Relations and frames that later SQL names."""
+
+from __future__ import annotations
+
+import pandas as pd
+import pytest
+
+import duckraft
+from duckraft.engine.dbapi import Connection
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT few.k FROM few",
+        "SELECT x.k FROM few x",
+        'SELECT "where".k FROM few AS "where"',
+        "SELECT x.k FROM x: few",
+        "SELECT n FROM few f(n)",
+        "FROM few SELECT k",
+        "SELECT k FROM few JOIN t USING (k)",
+        "SELECT k FROM t WHERE k IN (FROM few)",
+        "SELECT few.k FROM few, few AS again",
+        "WITH one AS (FROM few) FROM one",
+        "TABLE few",
+    ],
+)
+def test_a_relation_stands_where_a_table_does(con: Connection, sql: str) -> None:
+    few = con.sql("SELECT k FROM t WHERE k = ?", params=[3])
+    assert con.sql(sql).fetchall() == con.execute(sql).fetchall() == few.fetchall() == [(3,)]
+
+
+def test_it_is_described_and_takes_parameters_beside_its_own(con: Connection) -> None:
+    few = con.sql("SELECT k FROM t WHERE k < ?", params=[3])
+    assert con.sql("DESCRIBE few").fetchall()[0][0] == few.columns[0]
+    assert con.execute("FROM few WHERE k > ?", [1]).fetchall() == [(2,)]
+
+
+def test_a_relation_keeps_the_frame_that_it_was_made_of(con: Connection) -> None:
+    def of(number: int) -> duckraft.DuckDBPyRelation:
+        frame = pd.DataFrame({"n": [number]})  # noqa: F841
+        return con.sql("SELECT frame.n FROM frame")
+
+    two = of(1).union(of(2))
+    assert two.order("n").fetchall() == con.sql("FROM two ORDER BY n").fetchall() == [(1,), (2,)]
+
+
+def test_a_table_of_a_relation_is_not_taken_for_one_of_with(con: Connection) -> None:
+    few = con.table("t").limit(1)  # noqa: F841
+    with pytest.raises(duckraft.NotSupportedError, match='reads a table "t"'):
+        con.sql("WITH t AS (SELECT 1) FROM few")
+
+
+def test_a_view_of_a_frame_is_this_connections_alone(con: Connection) -> None:
+    con.from_df(pd.DataFrame({"n": [4]})).create_view("lent")
+    assert con.view("lent").fetchall() == con.execute("FROM lent").fetchall() == [(4,)]
+    with con.duplicate() as other, pytest.raises(duckraft.CatalogException):
+        other.view("lent")
+
+
+def test_a_temporary_view_over_a_frame_is_read(con: Connection) -> None:
+    frame = pd.DataFrame({"n": [5]})  # noqa: F841
+    con.sql("CREATE TEMP VIEW over_frame AS FROM frame")
+    assert con.sql("FROM over_frame").fetchall() == con.view("over_frame").fetchall() == [(5,)]

@@ -1,0 +1,70 @@
+"""What a connection has beyond PEP 249."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import duckraft
+from duckraft.engine.dbapi import Connection
+
+
+@pytest.fixture
+def con() -> Iterator[Connection]:
+    with duckraft.connect(shards=2) as connection:
+        connection.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR DEFAULT 'none')")
+        yield connection
+
+
+def test_it_gives_the_rows_of_its_last_execute_until_its_next_statement(con: Connection) -> None:
+    cursor = con.execute("FROM range(4)")
+    assert (cursor.fetchone(), con.fetchone(), con.description[0][0]) == ((0,), (1,), "range")
+    con.cursor().execute("SELECT 1")
+    with pytest.raises(duckraft.ProgrammingError, match="no rows wait"):
+        con.fetchall()
+    assert cursor.fetchall() == [(2,), (3,)]
+
+
+def test_a_change_gives_its_count_but_not_to_a_cursor_of_pep_249(con: Connection) -> None:
+    con.executemany("INSERT INTO t (k) VALUES (?)", [[1], [2]])
+    assert (con.description, con.rowcount, con.fetchall(), con.fetchall(), con.rowcount) == (
+        None,
+        2,
+        [(2,)],
+        [],
+        2,
+    )
+    with pytest.raises(duckraft.ProgrammingError, match="gave no rows"):
+        con.cursor().execute("DELETE FROM t").fetchall()
+
+
+def test_rows_that_nobody_has_read_are_in_nobodys_way(con: Connection) -> None:
+    con.execute("CREATE TYPE mood AS ENUM ('calm'); INSERT INTO t (k) FROM range(20_000)")
+    con.execute("FROM t").fetchone()
+    with con.duplicate() as other:
+        other.execute("SET statement_timeout = '60s'")
+        other.execute("UPDATE t SET v = 'x' WHERE k = 1; CHECKPOINT; ALTER TABLE t ADD n INTEGER")
+        other.execute("DROP TYPE mood; DROP TABLE t")
+
+
+def test_duplicates_of_one_that_only_reads_only_read(tmp_path: Path) -> None:
+    with duckraft.connect(tmp_path) as writer, duckraft.connect(tmp_path, True) as reader:
+        writer.execute("CREATE TABLE t AS SELECT 1")
+        for connection in (reader, reader.duplicate()):
+            with pytest.raises(duckraft.Error) as refused:
+                connection.execute("DELETE FROM t")
+            assert refused.value.sqlstate == "25006"
+
+
+def test_an_appender_inserts_all_or_none(con: Connection) -> None:
+    with con.appender("t", columns=["k"]) as appender:
+        appender.append_rows([[1], [1]])
+        with pytest.raises(duckraft.ConstraintException):
+            appender.flush()
+        appender.clear()
+        with pytest.raises(duckraft.ProgrammingError, match="1 values, not 2"):
+            appender.append_row(2, "two")
+        appender.append_row(3)
+    assert con.table("t").fetchall() == [(3, "none")]

@@ -1,0 +1,65 @@
+"""The module `duckraft` in the place of the module `duckdb`."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import duckdb
+import pytest
+
+import duckraft
+
+
+def unanswered(theirs: Any, ours: Any) -> list[str]:
+    """The members of the one about which the other has nothing to say."""
+    names = []
+    for name in (name for name in dir(theirs) if not name.startswith("_")):
+        try:
+            getattr(ours, name)
+        except duckraft.NotSupportedError as error:
+            assert name in str(error)  # noqa: PT017
+            assert not hasattr(ours, name)
+        except AttributeError:
+            names.append(name)
+    return names
+
+
+def test_every_member_of_duckdb_is_there_or_says_that_it_is_not() -> None:
+    with duckraft.connect() as connection:
+        assert unanswered(duckdb, duckraft) == []
+        assert unanswered(duckdb.DuckDBPyConnection, connection) == []
+        assert unanswered(duckdb.DuckDBPyRelation, connection.sql("SELECT 1")) == []
+        assert unanswered(duckdb.Expression, duckraft.col("a")) == []
+    assert not hasattr(duckraft, "no_such_thing")
+    assert {"sql", "connect", "CatalogException"} <= set(dir(duckraft))
+
+
+def test_functions_work_on_the_default_connection_or_on_that_given() -> None:
+    with duckraft.connect() as first, duckraft.connect() as second:
+        duckraft.set_default_connection(first)
+        duckraft.execute("CREATE TABLE t AS SELECT 1 AS n")
+        duckraft.execute("CREATE TABLE t AS SELECT 2 AS n", connection=second)
+        assert duckraft.connect(":default:") is first
+        assert (duckraft.table("t").fetchall(), duckraft.table("t", connection=second).fetchall()) == (
+            [(1,)],
+            [(2,)],
+        )
+        duckraft.execute("FROM t")
+        assert (duckraft.description()[0][0], duckraft.fetchone()) == ("n", (1,))
+    with pytest.raises(duckraft.CatalogException):
+        duckraft.table("t")  # A new one has taken the place of the one that was closed.
+    duckraft.close()
+
+
+def test_importing_the_module_imports_nothing_else() -> None:
+    program = (
+        "import sys, duckraft; hasattr(duckraft, '_private'); print([n for n in sys.modules if 'duck' in n])"
+    )
+    root = Path(duckraft.__file__).parent.parent
+    ended = subprocess.run(
+        [sys.executable, "-c", program], cwd=root, capture_output=True, text=True, timeout=120
+    )
+    assert ended.stdout == "['duckraft']\n"

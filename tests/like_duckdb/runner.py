@@ -1,0 +1,90 @@
+"""Runs a script as it is written, with `duckdb`, and with `duckraft` in its place, and compares what it prints.
+
+The scripts follow the topics of DuckDB's documentation of its Python client, whether we have them or not.
+"""
+
+from __future__ import annotations
+
+import difflib
+import io
+import re
+from collections.abc import Iterator
+from contextlib import ExitStack, chdir, contextmanager, redirect_stdout
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import duckdb
+
+import duckraft
+from duckraft.engine.database import Database
+from duckraft.proxy.lines.connection import LinesConnection
+from tests.proxy.serving import serving
+
+SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.py"))
+
+DIFFERENT = {
+    "dbapi_counts": "the cursor of a change has a rowcount and no rows, as PEP 249 wants it",
+    "dbapi_cursor_transaction": "a cursor shares the transaction of its connection; duplicate() has its own",
+    "dbapi_description_printed": "a type in a cursor's description is a str, with the precision of a DECIMAL",
+    "dbapi_order_of_insertion": "without ORDER BY rows come shard by shard",
+    "guide_filesystems": "there is no register_filesystem()",
+    "guide_listing_tables": "SHOW TABLES also tells how each table is sharded",
+    "relational_explain": "a plan is about shards",
+}
+"""The scripts that print something else, and why."""
+
+OF_THIS_PROCESS = {
+    *("dbapi_named_memory", "dbapi_read_only", "overview_config", "overview_persistent"),
+    *("function_options", "function_scalar"),
+}
+"""These are about opening a database, or have it call into the script: a server can do neither."""
+
+
+def difference(script: Path, *, over_server: bool = False) -> str:
+    """The lines that the two runs do not share; empty if there are none. Raises what the script does with DuckDB."""
+    text = script.read_text()
+    with _default_connection(duckdb, ":memory:"):
+        expected = _printed(text, script)
+    assert expected, f"{script.name} prints nothing"
+    text = re.sub(r"(?m)^import duckdb$", "import duckraft as duckdb", text).replace(
+        "from duckdb", "from duckraft"
+    )
+    with ExitStack() as stack:
+        place = ":memory:"
+        if over_server:
+            server = stack.enter_context(serving(stack.enter_context(Database.open()), LinesConnection))
+            place = f"duckraft://127.0.0.1:{server.port}"
+            text = text.replace("duckdb.connect()", f"duckdb.connect({place!r})")
+        stack.enter_context(_default_connection(duckraft, place))
+        try:
+            got = _printed(text, script)
+        except duckraft.Error as error:
+            got = f"{type(error).__name__}: {error}"
+    return "\n".join(
+        difflib.unified_diff(expected.splitlines(), got.splitlines(), "duckdb", "duckraft", lineterm="")
+    )
+
+
+@contextmanager
+def _default_connection(module: Any, place: str) -> Iterator[None]:
+    before = module.default_connection()
+    with module.connect(place) as connection:
+        module.set_default_connection(connection)
+        try:
+            yield
+        finally:
+            module.set_default_connection(before)
+
+
+def _printed(text: str, script: Path) -> str:
+    """What a script prints in an empty folder. Its connections are closed afterwards."""
+    names: dict[str, Any] = {"__name__": "__main__"}
+    with TemporaryDirectory() as folder, chdir(folder), redirect_stdout(io.StringIO()) as output:
+        try:
+            exec(compile(text, script, "exec"), names)
+        finally:
+            for value in names.values():
+                if isinstance(value, (duckdb.DuckDBPyConnection, duckraft.Connection)):
+                    value.close()
+    return output.getvalue()

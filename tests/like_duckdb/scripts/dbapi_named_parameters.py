@@ -1,0 +1,6 @@
+"""DB API: parameters by their names."""
+
+import duckdb
+
+print(duckdb.execute("SELECT $greeting, $times * 2", {"times": 4, "greeting": "moin"}).fetchall())
+print(duckdb.sql("SELECT * FROM range($n)", params={"n": 4}).filter("range > 1").fetchall())

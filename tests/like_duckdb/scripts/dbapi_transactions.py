@@ -1,0 +1,13 @@
+"""DB API: a transaction is committed, another undone."""
+
+import duckdb
+
+con = duckdb.connect()
+con.execute("CREATE TABLE coins (cents INTEGER)")
+con.begin()
+con.execute("INSERT INTO coins VALUES (50)")
+con.commit()
+con.begin()
+con.execute("INSERT INTO coins VALUES (3)")
+con.rollback()
+print(con.table("coins").fetchall())

@@ -1,0 +1,12 @@
+"""Function API: a function of Python in SQL."""
+
+import duckdb
+
+
+def shout(word: str) -> str:
+    return word.upper() + "!"
+
+
+con = duckdb.connect()
+con.create_function("shout", shout)
+print(con.sql("SELECT shout('fore')").fetchall())

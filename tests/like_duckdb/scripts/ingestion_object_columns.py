@@ -1,0 +1,11 @@
+"""Data ingestion: the types of columns of Python objects are found out."""
+
+import datetime
+
+import duckdb
+import pandas as pd
+
+mixed = pd.DataFrame(
+    {"day": [datetime.date(2030, 1, 2), None], "tags": [["a"], []], "at": [{"x": 1}, {"x": 2}]}
+)
+print(duckdb.sql("FROM mixed"))

@@ -1,0 +1,10 @@
+"""Overview: a database that lasts, and `with`."""
+
+import duckdb
+
+with duckdb.connect("garden.db") as con:
+    con.sql("CREATE TABLE beds (plant VARCHAR)")
+    con.sql("INSERT INTO beds VALUES ('leek')")
+con = duckdb.connect("garden.db")
+con.table("beds").show()
+con.close()

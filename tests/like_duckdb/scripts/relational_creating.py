@@ -1,0 +1,16 @@
+"""Relational API: the ways to a first relation."""
+
+import duckdb
+
+con = duckdb.connect()
+con.execute(
+    "CREATE TABLE moons AS SELECT 'Io' AS moon; CREATE VIEW loud AS SELECT upper(moon) AS moon FROM moons"
+)
+for relation in (
+    con.table("moons"),
+    con.view("loud"),
+    con.values([1, "one"]),
+    con.table_function("range", [2]),
+    con.from_query("SELECT 2.5 AS x"),
+):
+    print(relation.columns, relation.fetchall())

@@ -1,0 +1,10 @@
+"""Relational API: what a relation tells of itself."""
+
+import duckdb
+
+prices = duckdb.sql("SELECT range AS id, range * 1.5 AS price, 'p' || range AS name FROM range(6)").set_alias(
+    "prices"
+)
+print(prices.alias, prices.columns, prices.types, prices.dtypes, prices.shape, len(prices), prices.type)
+print(prices.description, "price" in prices)
+prices.describe().show()

@@ -1,0 +1,31 @@
+"""Scripts for DuckDB's Python client print the same with duckraft, but for those that are known not to."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from .runner import DIFFERENT, OF_THIS_PROCESS, SCRIPTS, difference
+
+
+@pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.stem)
+def test_a_script_prints_the_same(script: Path) -> None:
+    found = difference(script)
+    assert found if script.stem in DIFFERENT else found == ""
+
+
+@pytest.mark.parametrize(
+    "script",
+    [script for script in SCRIPTS if script.stem not in {*OF_THIS_PROCESS, *DIFFERENT}],
+    ids=lambda script: script.stem,
+)
+def test_a_script_prints_the_same_over_a_server(script: Path) -> None:
+    assert difference(script, over_server=True) == ""
+
+
+def test_the_manual_has_the_count() -> None:
+    names = {script.stem for script in SCRIPTS}
+    assert {*DIFFERENT, *OF_THIS_PROCESS} <= names
+    page = (Path(__file__).parents[2] / "docs" / "duckdb-python.md").read_text()
+    assert f"{len(names) - len(DIFFERENT)} of {len(names)}" in page
