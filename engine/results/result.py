@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ..errors import Error, InterfaceError, InternalError, ProgrammingError, QueryCanceledError
+from ..sql.sequences import draws
 from ..storage import duck
 from ..types import Column, Row
 from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowSource, nests_too_deep
@@ -154,8 +155,8 @@ class Result:
     def fetch_record_batch(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> pa.RecordBatchReader:
         """The rows that are left, as a stream of Arrow batches of at most so many rows, in bounded memory.
 
-        They leave DuckDB as Arrow; a query of one shard may be run anew for that if no row of it was read. From then
-        on they are not to be had otherwise. Raises errors.Error, and so does reading.
+        A query with many rows of which none was read is run anew for it, so that they leave DuckDB as Arrow, unless it
+        was run for that. From then on they are not to be had otherwise. Raises errors.Error, and so does reading.
         """
         import pyarrow as pa
 
@@ -163,10 +164,10 @@ class Result:
         return pa.RecordBatchReader.from_batches(schema, self.batches(rows_per_batch))
 
     def fetch_arrow_table(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> pa.Table:
-        """All rows that are left, as `fetch_record_batch` has them. Raises errors.Error."""
+        """All rows that are left, as `fetch_record_batch` has them, but of the first run. Raises errors.Error."""
         import pyarrow as pa
 
-        schema = self._for_arrow(rows_per_batch).schema
+        schema = self._for_arrow(rows_per_batch, is_whole=True).schema
         return pa.Table.from_batches(self.batches(rows_per_batch), schema)
 
     def batches(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> Iterator[pa.RecordBatch]:
@@ -347,8 +348,8 @@ class Result:
             raise
         return found
 
-    def _for_arrow(self, batch_rows: int) -> ArrowRows:
-        """The rows that are left, which come as Arrow from now on. Raises errors.Error."""
+    def _for_arrow(self, batch_rows: int, *, is_whole: bool = False) -> ArrowRows:
+        """The rows that are left, which come as Arrow from now on. is_whole: all are kept. Raises errors.Error."""
         self._check_open()
         if batch_rows < 1:
             raise ProgrammingError("a batch has at least one row", sqlstate="22023")
@@ -356,20 +357,23 @@ class Result:
             return self._instead._for_arrow(batch_rows)
         if self._arrow is not None:
             return self._arrow
-        if (waiting := self._ending(self._waiting_arrow)) is not None:
+        from .arrow import rows_of_values
+
+        if (waiting := self._waiting_arrow(is_whole=is_whole)) is not None:
             self._arrow = waiting
             self._source, self.again, self._arrow_waits, self._arrow_only = None, None, True, True
             return waiting
-        if self.again is not None and self.streaming:
-            return self._run_again(self.again)._for_arrow(batch_rows)
-        from .arrow import rows_of_values
-
+        again = self.again
+        if again is not None and self.streaming and not self._values_will_do():
+            return self._run_again(again)._for_arrow(batch_rows)
         self._arrow = rows_of_values(self.columns, self.fetchmany, batch_rows)
         return self._arrow
 
-    def _waiting_arrow(self) -> ArrowRows | None:
+    def _waiting_arrow(self, *, is_whole: bool) -> ArrowRows | None:
         """The rows that are left, if they can leave where they wait as the Arrow that is wanted."""
-        source = self._source
+        from .arrow import waiting_rows
+
+        source, held = self._source, self.held_arrow
         if (
             source is None
             or length_hint(self._ahead)
@@ -377,11 +381,27 @@ class Result:
             or nests_too_deep(self.columns)
         ):
             return None
-        if not isinstance(source, duck.Connection):
-            return None if self.held_arrow is None else self.held_arrow()
-        from .arrow import waiting_rows
+        if held is not None:
+            return self._ending(held)
+        # DuckDB brings all rows into memory for that, beyond its limit: it is not for who wants a stream.
+        if not (is_whole and isinstance(source, duck.Connection) and duck.is_exporting(source)):
+            return None
+        return self._for_reader(lambda: self._ending(lambda: waiting_rows(source, self.columns, self._text)))
 
-        return waiting_rows(source, self.columns, self._text) if duck.is_exporting(source) else None
+    def _values_will_do(self) -> bool:
+        """Whether Arrow is better made of values than by a second run: they are few, or numbers are drawn for them."""
+        from .arrow import are_exact
+
+        if any(self.arrow_types) or not are_exact(self.columns, []):
+            return False
+        if self.execution is not None and draws(self.execution.statement) and are_exact(self.columns, None):
+            return True
+        rows = self._pull(BATCH_ROWS)
+        if self.streaming and len(rows) < BATCH_ROWS:
+            rows += self._pull(BATCH_ROWS)  # Only DuckDB's own connections tell their end by fewer rows.
+        is_enough = not self.streaming and are_exact(self.columns, rows)
+        self._ahead = iter(rows if is_enough else ())
+        return is_enough
 
     def _run_again(self, again: Callable[[Sequence[str]], Result]) -> Result:
         """Let the rows come from the same query, run for Arrow."""

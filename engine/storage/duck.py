@@ -332,7 +332,10 @@ _COPIES = "Arrow output on a DB-API result"
 
 
 def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa.RecordBatchReader:
-    """As `open_export`, for the rows that `execute` has left waiting where `is_exporting`."""
+    """As `open_export`, for the rows that `execute` has left waiting where `is_exporting`.
+
+    DuckDB brings them all into memory first, whatever its limit.
+    """
     if not any(message is not None and message.pattern == _COPIES for _, message, *_ in warnings.filters[:1]):
         # One copy of the rows costs less than a second run of their query.
         warnings.filterwarnings("ignore", _COPIES, UserWarning, re.escape(__name__))

@@ -1,7 +1,7 @@
 """Rows that wait at the server until their client knows whether it wants values or Arrow.
 
-DB-API tells that only after a statement has run, and running it again would cost its time twice and see another moment.
-A row by its key must not wait for a second request, though: its values are sent at once, and it may be run again.
+DB-API tells that only after a statement has run, and JSON that is on its way by then is slow and not exact. A row by
+its key must not wait for a second request, though: its values are sent at once, and it may be run again.
 """
 
 from __future__ import annotations

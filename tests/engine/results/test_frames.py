@@ -81,6 +81,18 @@ def test_every_type_is_the_arrow_of_duckdb(ours: Connection, plain: Any) -> None
     assert pa.table(ours.execute(query)).equals(expected)
 
 
+def test_a_stream_begins_before_its_query_ends(ours: Connection) -> None:
+    with ours.execute("FROM range(1e12::BIGINT)") as cursor:
+        assert cursor.to_arrow_reader(5).read_next_batch().to_pydict() == {"range": [0, 1, 2, 3, 4]}
+
+
+def test_few_rows_are_the_same_arrow_in_a_stream(ours: Connection, plain: Any) -> None:
+    queries = [f'SELECT "{name}" FROM test_all_types()' for name in COLUMNS if name != "double_array"]
+    queries.append("SELECT DATE '2026-01-31', TIMESTAMP '2026-01-31 01:02:03.456', 7::HUGEINT")
+    for query in queries:
+        assert ours.execute(query).arrow().read_all().equals(plain.sql(query).to_arrow_table()), query
+
+
 def test_polars_gets_what_duckdb_gives_it(ours: Connection, plain: Any) -> None:
     query = "SELECT 1 AS a, 2 AS a, 1.5 AS b, 'x'::ENUM('x') AS c, [{'d': TIMESTAMPTZ '2026-01-31'}] AS d"
     expected = plain.sql(query).pl()
@@ -88,12 +100,13 @@ def test_polars_gets_what_duckdb_gives_it(ours: Connection, plain: Any) -> None:
     assert ours.execute(query).pl(lazy=True).collect().equals(expected)
 
 
-@pytest.mark.parametrize("way", ["df", "fetchnumpy", "pl", "to_arrow_table"])
-def test_a_query_runs_once(ours: Connection, way: str) -> None:
+@pytest.mark.parametrize("way", ["df", "fetchnumpy", "pl", "to_arrow_table", "arrow"])
+def test_numbers_are_drawn_once(ours: Connection, way: str) -> None:
     ours.execute("CREATE OR REPLACE SEQUENCE numbers")
-    taken = getattr(ours.execute("SELECT nextval('numbers') AS n FROM range(3)"), way)()
-    assert np.asarray(taken["n"]).tolist() == [1, 2, 3]
-    assert ours.execute("SELECT nextval('numbers')").fetchall() == [(4,)]
+    taken = getattr(ours.execute("SELECT nextval('numbers') AS n FROM range(5000)"), way)()
+    numbers = (taken.read_all() if way == "arrow" else taken)["n"]
+    assert np.asarray(numbers).tolist() == list(range(1, 5001))
+    assert ours.execute("SELECT nextval('numbers')").fetchall() == [(5001,)]
 
 
 def test_rows_are_those_of_the_moment_of_the_statement(ours: Connection) -> None:
