@@ -72,6 +72,7 @@ SUPPORT = (
     "tests/compatibility/",
     "tests/differential/",
     "tests/isolation/",
+    "tests/like_duckdb/",
     "tests/pages/",
     "tests/released/",
     "tests/replay/",
@@ -375,7 +376,7 @@ def test_the_import_root_links_to_the_three_packages() -> None:
     found = {path.name: path.readlink().as_posix() if path.is_symlink() else "" for path in folder.iterdir()}
     found.pop("__pycache__", None)
     links = {name: f"../../../{name}" for name in PACKAGES}
-    assert found == {**links, "__init__.py": "", "py.typed": ""}
+    assert found == {**links, "__init__.py": "", "py.typed": "", "sqltypes.py": ""}
 
 
 def test_every_package_is_typed_and_every_folder_of_sources_is_a_package() -> None:
