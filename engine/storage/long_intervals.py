@@ -1,0 +1,72 @@
+"""Intervals that Arrow cannot carry: it counts their time in nanoseconds, of which 64 bits hold some 292 years.
+
+DuckDB 2.0.1 lets the number overflow without a word. Months and days are counted apart, and have no such limit.
+Promises: SQL that fails for such a value, wherever in a type it stands, and leaves all others as they are.
+Leaves to others: where rows leave as Arrow (`duck.py`).
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ..types import quote_string
+
+_MOST_US = (2**63 - 1) // 1000
+_PARTS_US = {"hour": 3_600_000_000, "minute": 60_000_000, "microsecond": 1}
+"""DuckDB's microseconds have the seconds in them."""
+_TOO_LONG = quote_string(
+    "an INTERVAL with more than 2562047 hours (292 years) in its time cannot go to a shard, a log or a node;"
+    " write most of it as days or months"
+)
+
+
+def has_intervals(kind: Any) -> bool:
+    """Whether a type of DuckDB's client is an INTERVAL, or has one inside."""
+    return "INTERVAL" in str(kind) and bool(_is_too_long("", kind, 0))
+
+
+def checked(value: str, kind: Any) -> str:
+    """SQL for a value of a type that `has_intervals`."""
+    return f"CASE WHEN {_is_too_long(value, kind, 0)} THEN system.main.error({_TOO_LONG}) ELSE {value} END"
+
+
+def _is_too_long(value: str, kind: Any, depth: int) -> str:
+    """A condition; empty if no INTERVAL is in the type. depth: how many lambdas it stands in."""
+    if str(kind) == "AGGREGATE_STATE":
+        return ""
+    match kind.id:
+        case "interval":
+            parts = (f"system.main.date_part('{part}', {value}) * {us}" for part, us in _PARTS_US.items())
+            # The hours alone tell it of nearly all values, for a third of the work.
+            may_be = (
+                f"system.main.abs(system.main.date_part('hour', {value})) >= {_MOST_US // _PARTS_US['hour']}"
+            )
+            return f"{may_be} AND ({' + '.join(parts)}) NOT BETWEEN -{_MOST_US} AND {_MOST_US}"
+        case "list" | "array":
+            return _in_any(value, kind.children[0][1], depth)
+        case "map":
+            (_, key), (_, item) = kind.children
+            found = [
+                _in_any(f"system.main.map_keys({value})", key, depth),
+                _in_any(f"system.main.map_values({value})", item, depth),
+            ]
+        case "struct" | "tuple":
+            members = enumerate(kind.children, 1)
+            found = [
+                _is_too_long(f"system.main.struct_extract_at({value}, {at})", part, depth)
+                for at, (_, part) in members
+            ]
+        case "union":
+            found = [
+                _is_too_long(f"system.main.union_extract({value}, {quote_string(name)})", part, depth)
+                for name, part in kind.children[1:]
+            ]
+        case _:
+            return ""
+    return " OR ".join(filter(None, found))
+
+
+def _in_any(values: str, element: Any, depth: int) -> str:
+    inner = _is_too_long(f"x{depth}", element, depth + 1)
+    each = f"system.main.list_transform({values}, lambda x{depth}: {inner})"
+    return inner and f"system.main.list_contains({each}, true)"
