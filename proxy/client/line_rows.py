@@ -82,12 +82,12 @@ class LineRows:
         """Nobody wants the rest. It may be called when garbage is collected, so it waits for nothing."""
         self._ready, self._next = [], 0
         if not self._is_over:
-            self._session._abandon()
+            self._session._give_up_rows(waits=False)
 
     def drain(self) -> None:
         """Read up to the end, which nobody wants."""
         session = self._session
-        session.cancel()
+        session._give_up_rows(waits=True)
         try:
             while not (self._is_over or self._is_held):
                 self._load(skips_rows=True)

@@ -57,6 +57,7 @@ class RemoteSession:
         self._open: weakref.ref[Result] | None = None
         self._running: int | None = None
         self._cancelled: int | None = None
+        self._given_up: int | None = None
         self._unread: int | None = None
         """The statement whose answer nobody has waited for."""
         self._closed = False
@@ -187,12 +188,26 @@ class RemoteSession:
             self._wire.send(_cancel_line(identifier))
 
     def _abandon(self) -> None:
-        """Nobody wants the rest of the running statement's rows: cancel it, if that is possible without waiting."""
+        """Nobody waits for the running statement any more: cancel it, if that is possible without waiting."""
         identifier = self._running
         if identifier is not None and identifier != self._cancelled and not self._closed:
             line = _cancel_line(identifier)
             if self._wire.try_send(line):
                 self._cancelled = identifier
+
+    def _give_up_rows(self, *, waits: bool) -> None:
+        """Nobody wants the rest of its rows, but a transaction goes on. waits: for the socket, if it is full."""
+        identifier = self._running
+        if (
+            identifier is not None
+            and identifier not in (self._cancelled, self._given_up)
+            and not self._closed
+        ):
+            line = b'{"cancel":%d,"spare":true}\n' % identifier
+            if waits:
+                self._wire.send(line)
+            if waits or self._wire.try_send(line):
+                self._given_up = identifier
 
     @property
     def in_transaction(self) -> bool:

@@ -136,8 +136,8 @@ class LinesConnection(Connection[Message]):
         match message:
             case requests.Ping(token) if self._writable:
                 self._write(replies.pong(token))
-            case requests.Cancel(identifier):
-                self._cancel_jobs(identifier)
+            case requests.Cancel(identifier, spares):
+                self._cancel_jobs(identifier, interrupts=not (spares and self.in_transaction))
                 return not self._may_hold  # Rows that are held are given up by the worker, in their turn.
             case requests.StartTls() if self.can_encrypt and not self.is_busy:
                 self.accept_encryption(replies.starttls())
@@ -154,13 +154,13 @@ class LinesConnection(Connection[Message]):
             self._jobs.append(job)
         return job
 
-    def _cancel_jobs(self, identifier: requests.Id) -> None:
+    def _cancel_jobs(self, identifier: requests.Id, *, interrupts: bool) -> None:
         with self._jobs_lock:
             jobs = list(self._jobs)
         for job in jobs if identifier is not None else jobs[:1]:
             if identifier is None or job.request.id == identifier:
                 job.is_cancelled = True
-                if job is jobs[0]:
+                if interrupts and job is jobs[0]:
                     self._interrupt(job)
 
     def _interrupt(self, job: Job) -> None:

@@ -71,9 +71,10 @@ class Undefined:
 
 @dataclass(frozen=True, slots=True)
 class Cancel:
-    """Stop what has this id; whatever runs now if that is None."""
+    """Stop what has this id; whatever runs now if that is None. spares: an open transaction must not fail by it."""
 
     id: Id
+    spares: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,7 +304,7 @@ def _cancel(fields: dict[str, Any]) -> Cancel:
         return Cancel(None)
     if fields["cancel"] is None or not _is_id(fields["cancel"]):
         raise _protocol_error('"cancel" is the id of a request, or true')
-    return Cancel(fields["cancel"])
+    return Cancel(fields["cancel"], _flag(fields, "spare"))
 
 
 def _ping(fields: dict[str, Any]) -> Ping:

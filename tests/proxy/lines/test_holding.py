@@ -8,6 +8,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import QueryCanceledError
+from duckraft.engine.results.opening import always
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines import holding
 from duckraft.proxy.lines.connection import LinesConnection
@@ -51,6 +52,10 @@ def test_rows_that_are_given_up_leave_the_transaction_as_it_is(remote: RemoteSes
     remote.execute("BEGIN")
     for _ in range(5):
         remote.execute(ENDLESS).close()
+        # The server is busy with the next rows when it hears that nobody wants them.
+        batches = remote.execute(f"{ENDLESS} WHERE hash(range) % 64 = 0", arrow=always).batches()
+        next(batches)
+        del batches
     assert remote.execute("SELECT count(*) FROM t").fetchall() == [(5000,)]
     assert remote.execute("COMMIT").tag == "COMMIT"
 
