@@ -21,7 +21,7 @@ import duckdb
 from .. import errors
 from ..forking import stays_here
 from ..types import Parameters, quote_identifier
-from . import interruption
+from . import interruption, long_intervals
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -305,9 +305,12 @@ _EXTENSIONS = frozenset({"hugeint", "uhugeint", "boolean", "uuid", "bit", "time 
 
 
 def _for_exact_arrow(relation: Relation) -> Relation:
-    """The relation with the plain values in place of such states. Raises NotSupportedError where they are nested."""
+    """The relation with the plain values in place of such states. Raises NotSupportedError where they are nested.
+
+    It fails for an interval that Arrow would change.
+    """
     kinds = relation.types
-    if not any(map(_has_such_state, kinds)):
+    if not any(_has_such_state(kind) or long_intervals.has_intervals(kind) for kind in kinds):
         return relation
     columns = []
     for number, (name, kind) in enumerate(zip(relation.columns, kinds, strict=True), 1):
@@ -317,6 +320,8 @@ def _for_exact_arrow(relation: Relation) -> Relation:
                 hint="Give each state a column of its own.",
             )
         value = f"CAST(#{number} AS {kind.id})" if _has_such_state(kind) else f"#{number}"
+        if long_intervals.has_intervals(kind):
+            value = long_intervals.checked(value, kind)
         columns.append(f"{value} AS {quote_identifier(name)}")
     return relation.project(", ".join(columns))
 
