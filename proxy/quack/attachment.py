@@ -181,6 +181,7 @@ class Attachment(Connection[Job]):
             self.retire()
         idle_s = time.monotonic() - self.last_used_at
         if self._lease_s is None:
+            # The server takes the place of one that it has not heard.
             self.is_heard = self.is_busy or self.in_transaction or idle_s < _LOSES_PLACE_S
             if idle_s > _IDLE_S and not self.is_busy:
                 self.expire()

@@ -19,7 +19,7 @@ from duckraft.engine.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.engine.types import quote_string
 
-from .tables import Key, ToldTable, read_tables
+from .tables import IN_SCHEMAS, SCHEMAS, Key, ToldTable, read_tables
 
 # Builds differ in blanks, and in conditions behind what stands here.
 _ASKS_SCHEMAS = re.compile(r"\s*WITH\s+RECURSIVE\s+schema_tree\s.*\bduckdb_schemas\(\)", re.DOTALL)
@@ -28,7 +28,6 @@ _ASKS_TABLES = re.compile(
     re.DOTALL,
 )
 _FUNCTION = re.compile(r"\bduckdb_(schemas|tables|views)\(\)")
-_OF_DATABASE = "WHERE database_name = current_database()"
 _OID_BYTES = 6
 
 
@@ -38,6 +37,8 @@ class ClientCatalog:
     def __init__(self, session: Session, version: int) -> None:
         self._session = session
         self._version = version
+        self.was_asked = False
+        """Whether the client keeps a catalog at all, as a DuckDB does that has attached."""
         self._told: dict[Key, ToldTable] = {}
         self._current: dict[Key, tuple[int, ToldTable | None]] = {}
         """Tables as they were when last looked at, and the version of the catalog then."""
@@ -96,7 +97,7 @@ class ClientCatalog:
         return self._current[key][1]
 
     def _schemas(self) -> dict[str, str]:
-        names = self._ask(f"SELECT schema_name FROM duckdb_schemas() {_OF_DATABASE}")
+        names = self._ask(f"SELECT schema_name {SCHEMAS}")
         columns = "oid, current_database() AS database_name, schema_name, NULL::BIGINT AS parent_schema_oid"
         return {"schemas": _relation(columns, "oid, schema_name", names)}
 
@@ -104,9 +105,7 @@ class ClientCatalog:
         self._session.catch_up()
         mark = self._session.database.catalog.version
         tables = read_tables(self._session, self._version)
-        views = self._ask(
-            f"SELECT schema_name, view_name FROM duckdb_views() {_OF_DATABASE} AND NOT internal"
-        )
+        views = self._ask(f"SELECT schema_name, view_name FROM duckdb_views() {IN_SCHEMAS}")
         if self._version == 1:
             # It reads a table without naming its schema, but a view with it.
             counts = Counter(name for _, name in tables)
@@ -121,6 +120,7 @@ class ClientCatalog:
         }
         result = self._over(sql, relations)
         rows = result.fetchall()
+        self.was_asked = True
         answered = {row[1] for row in rows}  # It may have asked for some only.
         kept = {key: table for key, table in self._told.items() if key in tables}
         self._told = kept | {key: table for key, table in tables.items() if table.sql in answered}

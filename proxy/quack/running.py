@@ -41,8 +41,8 @@ _ENDS = ("COMMIT", "ROLLBACK")
 _COMMITS = re.compile(r"(?i)\s*(?:commit|end)\b")
 _FILLS_TABLE = re.compile(r"INSERT INTO (.+) SELECT \* FROM ", re.DOTALL)
 # As DuckDB 1.5 prints them. Before a schema stands the name under which it has attached the database.
-_DEFINES_TABLE = re.compile(
-    r"(?:CREATE (?:OR REPLACE )?TABLE( +IF NOT EXISTS)? .*\)|DROP TABLE .*);", re.DOTALL
+_DEFINES = re.compile(
+    r"(?:CREATE (?:OR REPLACE )?|DROP )(?P<kind>TABLE|VIEW)(?P<if_new> +IF NOT EXISTS)? .*;", re.DOTALL
 )
 _MAKES_SCHEMA = re.compile(
     r'(CREATE (?:OR REPLACE )?SCHEMA(?: +IF NOT EXISTS)? )(?:\w+|"(?:[^"]|"")+")\.(.*;)'
@@ -176,19 +176,27 @@ class Runner:
         table = None if scan is None else self._catalog.find(scan.table)
         if scan is not None and table is not None:
             return self._scan(table, scan)
-        # Version 1 sends the definitions that it has printed inside a transaction.
-        if is_alone and self._version == 1 and (self._owes_begin or self._session.in_transaction):
+        # DuckDB 1.5 sends the definitions that it has printed inside a transaction.
+        may_print = self._version == 1 and self._catalog.was_asked
+        if is_alone and may_print and (self._owes_begin or self._session.in_transaction):
             return rows_of(self._execute_printed(sql), self._version)
         return rows_of(self._execute(in_own_words(sql)), self._version)
 
     def _execute_printed(self, sql: str) -> Result:
         if found := _MAKES_SCHEMA.fullmatch(sql):
             return self._execute(found[1] + found[2])
-        if not (found := _DEFINES_TABLE.fullmatch(sql)):
+        if not (found := _DEFINES.fullmatch(sql)):
             return self._execute(in_own_words(sql))
-        schema, name = ("main", *object_name(sql, "TABLE"))[-2:]
-        key = schema.lower(), name.lower()
-        was_there = bool(found[1]) and self._catalog.exists(key)
+        name = object_name(sql, found["kind"])
+        if len(name) == 1 and self._session.context.search_path is not None:
+            raise NotSupportedError(
+                f'DuckDB 1.5 leaves out the schema of "{name[0]}" if it is main, and this session has a search path',
+                hint="RESET search_path, or name the schema: FROM x.query('… main.name').",
+            )
+        key = ("main", *name)[-2].lower(), name[-1].lower()
+        if found["kind"] != "TABLE" or not (sql.startswith("DROP") or sql.endswith(");")):
+            return self._execute(in_own_words(sql))
+        was_there = bool(found["if_new"]) and self._catalog.exists(key)
         result = self._execute(in_own_words(sql))
         self._catalog.learn(key, was_there=was_there)
         return result

@@ -25,12 +25,14 @@ from .wire import LogicalType
 Key = tuple[str, str]
 """Schema and name of a table, in lower case, as the catalog has them."""
 
-_WHERE = "WHERE database_name = current_database() AND NOT internal"
+SCHEMAS = "FROM duckdb_schemas() WHERE database_name = current_database() AND parent_schema_oid IS NULL"
+IN_SCHEMAS = f"WHERE NOT internal AND schema_oid IN (SELECT oid {SCHEMAS})"
+"""Those that clients are told, and what is in them."""
 _COLUMNS = "schema_name, table_name, column_name, data_type, is_nullable, column_default, is_generated"
 _BUILT_IN = frozenset({"nocase", "noaccent", "nfc"})
 """Collations that need no extension."""
 _VALUE = r"-?[0-9]+(?:\.[0-9]*)?(?:[eE][-+]?[0-9]+)?|'(?:[^']|'')*'|true|false"
-_LITERAL = re.compile(rf"(?P<plain>{_VALUE})|CAST\((?P<text>'(?:[^']|'')*') AS (?P<type>[A-Za-z ]+)\)")
+_LITERAL = re.compile(rf"(?P<plain>{_VALUE})|CAST\((?P<text>'(?:[^']|'')*') AS \"?(?P<type>[A-Za-z ]+)\"?\)")
 _AS_TEXT = "VARCHAR"
 
 
@@ -126,7 +128,9 @@ class ToldTable:
 
 def read_tables(session: Session, version: int, only: Key | None = None) -> dict[Key, ToldTable]:
     """The tables of a session's database as they are now, or just one. Raises errors.Error."""
-    where = _WHERE if only is None else f"{_WHERE} AND lower(schema_name) = $1 AND lower(table_name) = $2"
+    where = (
+        IN_SCHEMAS if only is None else f"{IN_SCHEMAS} AND lower(schema_name) = $1 AND lower(table_name) = $2"
+    )
     sql = f"SELECT schema_name, table_name, sql FROM duckdb_tables() {where} AND contains(sql, 'COLLATE')"
     collations = {
         (schema, table, column): collation

@@ -119,7 +119,11 @@ def test_every_kind_of_table_is_bound_read_and_filled(duck: RealDuckDB) -> None:
         duck(f"INSERT INTO x.{table} (name) VALUES ('a'), ('b')")
         assert duck(f"FROM x.{table} ORDER BY id") == [(1, "a"), (2, "b")]
     duck("""INSERT INTO x.typed (p, ms, j) VALUES ((1.5, 'it''s ok'), ['sad', NULL], '{"a": 1}')""")
-    assert duck("FROM x.typed") == [("sad", {"x": 1.5, "feels": "it's ok"}, ["sad", None], '{"a": 1}')]
+    duck("INSERT INTO x.typed (m) VALUES (NULL)")
+    assert duck("SELECT j FROM x.typed WHERE m IS NULL") == [("{}",)]
+    assert duck("FROM x.typed WHERE m = 'sad'") == [
+        ("sad", {"x": 1.5, "feels": "it's ok"}, ["sad", None], '{"a": 1}')
+    ]
     duck("INSERT INTO x.newer VALUES ('2020-01-01 00:00:01+00', (1, 'a'), 42, 'POINT(1 2)', 3)")
     assert duck("SELECT epoch(n), t.element2, v::INTEGER, g::VARCHAR, u FROM x.newer") == [
         (1577836801.0, "a", 42, "POINT (1 2)", 3)
@@ -148,6 +152,10 @@ def test_tables_of_one_name_in_several_schemas_are_told_apart(duck: RealDuckDB, 
     duck("CALL quack_clear_cache()")
     assert duck("FROM x.twin") == [(1,)]
     assert duck('FROM x."Odd Schema".twin') == [("other",)]
+    duck("""FROM x.query('USE "Odd Schema"')""")
+    assert duck("FROM x.twin") == [(1,)]
+    with pytest.raises(RefusedError, match="search path"):
+        duck("DROP TABLE x.twin")
 
 
 def test_the_example_of_the_manual_runs(running: Serving) -> None:

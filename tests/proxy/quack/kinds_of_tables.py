@@ -20,7 +20,7 @@ _STATEMENTS = [
     "CREATE TABLE children (id INTEGER DEFAULT nextval('numbers') PRIMARY KEY, parent INTEGER REFERENCES parents (id),"
     " twice INTEGER GENERATED ALWAYS AS (parent * 2), age INTEGER CHECK (is_small(age)), code INTEGER UNIQUE)",
     "CREATE TABLE stamped (id INTEGER, made TIMESTAMP DEFAULT current_timestamp, label VARCHAR DEFAULT 'a' || 'b')",
-    "CREATE TABLE typed (m mood DEFAULT 'sad', p point, ms mood[], j JSON) REFERENCE",
+    "CREATE TABLE typed (m mood DEFAULT 'sad', p point, ms mood[], j JSON DEFAULT '{}'::JSON) REFERENCE",
     "CREATE TABLE newer (n TIMESTAMPTZ_NS, t TUPLE(INTEGER, VARCHAR), v VARIANT, g GEOMETRY, u UNION(a INTEGER))",
     'CREATE TABLE "Odd Schema"."a ""b"".c" ("select" INTEGER, "Ö; --" VARCHAR, PRIMARY KEY ("select", "Ö; --"))',
     "CREATE TABLE ranged (k INTEGER) SHARD BY RANGE (k) (VALUES LESS THAN (10), MAXVALUE)",

@@ -134,6 +134,7 @@ def test_a_silent_client_of_version_1_makes_way(session: Session, monkeypatch: p
         silent = Client(running.port, version=1)
         assert silent.own("SELECT current_setting('idle_in_transaction_session_timeout')") == [("10min",)]
         (first,) = running.server.connections
+        until(lambda: not first.is_busy)
         first.last_used_at -= running.server.limits.login_timeout_s
         until(lambda: not first.is_heard)
         assert Client(running.port)("SELECT 1") == [(1,)]
@@ -156,6 +157,7 @@ def test_a_lease_that_is_not_renewed_ends_session_and_transaction(running: Servi
         client("COMMIT")
 
 
+@pytest.mark.timed
 def test_heartbeats_keep_a_lease_but_are_no_use_of_the_session(session: Session) -> None:
     with serving(session.database, QuackConnection, limits=Limits(idle_timeout_s=2.0)) as running:
         client = Client(running.port, lease_s=15)
