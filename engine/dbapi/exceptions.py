@@ -2,6 +2,7 @@
 
 Promises: an error that leaves a connection is of the class here that DuckDB would have raised, as far as its SQLSTATE
 and message tell, and still of the class of `errors.py` that it had. Over a server it is the same one.
+Leaves as they are: errors that a reader of Arrow raises after it was handed out.
 """
 
 # ruff: noqa: N818  (the names are DuckDB's)

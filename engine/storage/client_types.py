@@ -22,6 +22,7 @@ from duckdb import (
 from duckdb.sqltypes import DuckDBPyType
 
 from . import duck
+from .converting import converter
 
 __all__ = [
     "VALUES",
@@ -48,4 +49,5 @@ VALUES = {
 
 def sqltype(type_str: str) -> DuckDBPyType:
     """A type by its name, such as `DECIMAL(9, 2)[]`. Raises errors.Error."""
-    return duck.guarded(lambda: duckdb.sqltype(type_str))
+    with converter() as connection:
+        return duck.guarded(lambda: connection.sqltype(type_str))

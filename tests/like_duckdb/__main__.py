@@ -6,7 +6,7 @@ import sys
 
 import click
 
-from .runner import DIFFERENT, OF_THIS_PROCESS, SCRIPTS, difference
+from .runner import DIFFERENT, DIFFERENT_OVER_SERVER, OF_THIS_PROCESS, SCRIPTS, difference
 
 
 @click.command()
@@ -23,10 +23,11 @@ def main(words: tuple[str, ...], server: bool) -> None:
     if not chosen:
         raise click.UsageError("no script is called so")
     different = {script.stem: found for script in chosen if (found := difference(script, over_server=server))}
+    known = DIFFERENT_OVER_SERVER if server else DIFFERENT
     for name, found in different.items():
-        click.echo(f"{name}: {DIFFERENT.get(name, found)}")
+        click.echo(f"{name}: {known.get(name, found)}")
     click.echo(f"{len(chosen) - len(different)} of {len(chosen)} scripts print the same")
-    sys.exit(not different.keys() <= DIFFERENT.keys())
+    sys.exit(not different.keys() <= known.keys())
 
 
 if __name__ == "__main__":

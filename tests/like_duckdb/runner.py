@@ -34,6 +34,11 @@ DIFFERENT = {
 }
 """The scripts that print something else, and why."""
 
+DIFFERENT_OVER_SERVER = {
+    **DIFFERENT,
+    "conversion_typed_values": "a parameter is no Value of a type; write a CAST",
+}
+
 OF_THIS_PROCESS = {
     *("dbapi_named_memory", "dbapi_read_only", "overview_config", "overview_persistent"),
     *("function_options", "function_scalar"),
@@ -53,7 +58,9 @@ def difference(script: Path, *, over_server: bool = False) -> str:
     with ExitStack() as stack:
         place = ":memory:"
         if over_server:
-            server = stack.enter_context(serving(stack.enter_context(Database.open()), LinesConnection))
+            database = stack.enter_context(Database.open())
+            database.gateway.access.allow_files = True  # As `serve --allow-files`.
+            server = stack.enter_context(serving(database, LinesConnection))
             place = f"duckraft://127.0.0.1:{server.port}"
             text = text.replace("duckdb.connect()", f"duckdb.connect({place!r})")
         stack.enter_context(_default_connection(duckraft, place))

@@ -129,6 +129,8 @@ def read_query(text: str, alias: str) -> Query:
     limit = clauses.get("LIMIT", "0")
     if "FROM" not in clauses or not (limit.isascii() and limit.isdigit()):
         return opaque(text, alias)
+    if any(lexeme.kind is Kind.PARAMETER for lexeme in significant(clauses.get("ORDER", ""))):
+        return opaque(text, alias)  # Another order would leave a value without its parameter.
     group = clauses.get("GROUP", "")
     if "HAVING" in clauses:
         if not group:

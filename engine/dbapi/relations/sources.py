@@ -129,7 +129,7 @@ class Sources:
         with connection._between_statements():
             if len(statements) > 1:
                 self._run_now(text[: last.start], None, named).fetchall()
-            text = last.text[: lexemes[-1].end]
+            text = " " * last.start + last.text[: lexemes[-1].end]  # So that an error's position is right.
             if classify(text).kind is not StatementKind.QUERY or lexemes[0].upper in _RUN_AT_ONCE:
                 return Outcome(connection, self._run_now(text, parameters, named), alias)
             text, frames = self._written_in(text, {**connection._runner.capture(text), **named})
@@ -137,7 +137,7 @@ class Sources:
             kept = parameters.copy() if isinstance(parameters, (list, dict)) else parameters
             relation = Relation(connection, opaque(text, alias), alias, "QUERY_RELATION", kept, frames)
         if len(set(map(folded, relation.columns))) == len(relation.columns):  # Else a subquery renames some.
-            relation._query = read_query(text, alias)
+            relation._query = read_query(text.lstrip(), alias)
         return relation
 
     def _run_now(self, text: str, parameters: Parameters, named: Mapping[str, object]) -> Result:

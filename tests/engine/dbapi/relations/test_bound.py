@@ -25,8 +25,8 @@ def test_rows_are_taken_in_parts_and_then_anew(con: Connection) -> None:
 
 def test_a_mistake_is_raised_where_it_was_written(con: Connection) -> None:
     with pytest.raises(duckraft.BinderException) as refused:
-        con.sql("SELECT nope FROM t")
-    assert refused.value.position == 8
+        con.sql("SELECT 1; SELECT nope FROM t")
+    assert refused.value.position == 18
 
 
 @pytest.mark.parametrize(

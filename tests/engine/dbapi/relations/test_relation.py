@@ -160,3 +160,8 @@ def test_what_is_no_step_is_refused(con: Connection, step: Callable[..., Any], s
 def test_a_relation_of_another_connection_is_refused(con: Connection) -> None:
     with con.duplicate() as other, pytest.raises(duckraft.InvalidInputException, match="another connection"):
         con.table("t").union(other.table("t"))
+
+
+def test_an_order_with_a_parameter_gives_way_to_another(con: Connection) -> None:
+    backwards = con.sql("SELECT k FROM t ORDER BY k * ?", params=[-1])
+    assert (backwards.fetchone(), len(backwards), backwards.order("k").fetchone()) == ((39,), 40, (0,))
