@@ -75,13 +75,12 @@ def check_message(body: bytes, version: int) -> list[wire.ReadChunk] | None:
     """The chunks of a request; None if it is refused as it should be. Whatever is raised is a finding."""
     try:
         request = wire.decode_request(body, version)
+        is_append = isinstance(request, wire.AppendRequest)
+        chunks = [request.chunk] if is_append else list(getattr(request, "chunks", ()))
     except Error as error:
         if error.sqlstate not in ("08P01", "54000", "0A000"):
             raise
         return None
-    chunks = (
-        [request.chunk] if isinstance(request, wire.AppendRequest) else list(getattr(request, "chunks", ()))
-    )
     for chunk in chunks:
         # Arrow's days end before 24:00:00, DuckDB's do not.
         chunk.batch.validate(full="time64" not in str(chunk.batch.schema))

@@ -5,7 +5,7 @@ arrive as `arriving.py` says; both ways they are `chunks.py`.
 """
 
 from .arriving import arrow_schema, select_list
-from .chunks import CHUNK_ROWS, Chunk, ReadChunk, chunks_of, chunks_of_rows, null_chunks
+from .chunks import CHUNK_ROWS, BareChunks, Chunk, ReadChunk, chunks_of, chunks_of_rows, null_chunks
 from .codec import decode_request, decode_response, encode, pieces_of, read_header
 from .layouts import VERSIONS
 from .messages import (
@@ -39,6 +39,7 @@ __all__ = [
     "VERSIONS",
     "Acknowledgement",
     "AppendRequest",
+    "BareChunks",
     "Bytes",
     "CancelRequest",
     "Chunk",

@@ -7,7 +7,7 @@ Leaves to others: the vectors (`writing.py`, `reading.py`); whether the types ar
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from dataclasses import field as attribute
 
@@ -114,3 +114,27 @@ class ChunkReader:
         start = reader.at
         self._types = reader.listed(lambda: read_type(reader))
         self._told, self._schema = reader.data[start : reader.at], arrow_schema(self._types)
+
+
+@dataclass(frozen=True, slots=True)
+class BareChunks:
+    """Chunks in a row, which are decoded one by one whenever they are gone through. That raises errors.Error.
+
+    A client cuts its batches by their bytes, and those of constants and sequences may be a billion rows. So here it is
+    each chunk that is bounded, and not all together.
+    """
+
+    count: int
+    data: bytes = attribute(repr=False)
+
+    def __len__(self) -> int:
+        return self.count
+
+    def __iter__(self) -> Iterator[ReadChunk]:
+        reader = Reader(self.data)
+        chunks = ChunkReader(reader)
+        for _ in range(self.count):
+            reader.forget_spent()
+            yield chunks.read()
+        if reader.left:
+            raise reader.error(f"{reader.left} bytes follow the last chunk")

@@ -1,7 +1,7 @@
 """Whole messages to bytes and back: a header, a body, and for some the chunks behind it.
 
 Promises: any bytes give a message or an `errors.Error`: 08P01 for what no DuckDB sends, 54000 for what is too large,
-0A000 for a type that is not known here.
+0A000 for a type that is not known here. The chunks of a SEND_DATA_REQUEST raise these when they are gone through.
 Leaves to others: which version a session speaks, and whether a message may come now.
 """
 
@@ -11,10 +11,10 @@ from typing import Any, cast, get_args
 
 from duckraft.engine.errors import OperationalError
 
-from .chunks import ChunkReader
+from .chunks import BareChunks
 from .fields import CHUNKS_BEHIND, INDEX, Layout
 from .layouts import LAYOUTS, VERSIONS
-from .messages import Header, Kind, Message, Request, Response
+from .messages import Header, Kind, Message, Request, Response, SendDataRequest
 from .serial import END, Bytes, Reader, field, text, unsigned
 
 _BY_CLASS = {(version, one.message): one for version, layouts in LAYOUTS.items() for one in layouts}
@@ -109,7 +109,10 @@ def _read_body(reader: Reader, layout: Layout) -> Message:
             behind = one.name
     reader.end(of)
     if behind is not None:
-        values[behind] = reader.repeated(values[behind], ChunkReader(reader).read)
+        if values[behind] > reader.left:
+            raise reader.error(f"expected {values[behind]} chunks, but {reader.left} bytes are left")
+        chunks = BareChunks(values[behind], bytes(reader.take(reader.left)))
+        values[behind] = chunks if layout.message is SendDataRequest else tuple(chunks)
     if reader.left:
         raise reader.error(f"{reader.left} bytes follow the end of {of}")
     return layout.message(**values)

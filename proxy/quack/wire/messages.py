@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
-from .chunks import Chunk, ReadChunk
+from .chunks import BareChunks, Chunk, ReadChunk
 from .types import LogicalType
 
 
@@ -117,7 +117,7 @@ class SendDataRequest:
     """A batch of the rows that a running statement reads; or, after the last, none, and how many there were."""
 
     stream_id: str = ""
-    chunks: Sequence[ReadChunk] = ()
+    chunks: Sequence[ReadChunk] | BareChunks = ()
     batch_index: int | None = None
     total_batches: int | None = None
 

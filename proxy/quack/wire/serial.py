@@ -21,7 +21,7 @@ UNSET = 2**64 - 1
 """An optional index that has no value."""
 
 MAX_DECODED_BYTES = 512 << 20
-"""What one message may become: a constant is written once for all its rows, and may be a list of constants."""
+"""What one message may become at a time: a constant is written once for all its rows, and may hold constants."""
 
 _END_FIELD = 0xFFFF
 _VARINT_BYTES = 10
@@ -104,10 +104,14 @@ class Reader:
         self._spare_bytes -= size_bytes
         if self._spare_bytes < 0:
             raise OperationalError(
-                f"the values of one Quack message take more than {MAX_DECODED_BYTES >> 20} MiB",
+                f"the values of a chunk, or of all in a Quack message, take more than {MAX_DECODED_BYTES >> 20} MiB",
                 sqlstate="54000",
                 hint="Insert fewer rows at a time.",
             )
+
+    def forget_spent(self) -> None:
+        """What was made so far is not kept."""
+        self._spare_bytes = MAX_DECODED_BYTES
 
     def takes(self, expected: bytes) -> bool:
         """Whether these bytes come next. If so, they are read."""

@@ -8,6 +8,7 @@ import pytest
 
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.quack import wire
+from duckraft.proxy.quack.wire import serial
 from tests.proxy.quack.wire.captured import MESSAGES, Captured
 
 HEADER = "0100{:02x} 030005 ffff"
@@ -78,6 +79,15 @@ def test_vectors_of_every_form_have_the_values_that_their_capture_says() -> None
     assert [column.to_pylist()[:12] for column in columns] == append.told["chunks"][0]["columns"]
 
 
+def test_the_chunks_of_a_stream_are_bounded_one_by_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(serial, "MAX_DECODED_BYTES", 100_000)
+    chunks = wire.null_chunks(wire.logical_type("BIGINT"), 1_000_000)
+    body = wire.encode(wire.SendDataRequest("s", chunks, 1), 3)
+    assert sum(chunk.batch[0].null_count for chunk in wire.decode_request(body, 3).chunks) == 1_000_000
+    with pytest.raises(OperationalError, match="1 bytes follow the last chunk"):
+        list(wire.decode_request(body + b"\0", 3).chunks)
+
+
 def test_version_1_is_sent_no_field_that_it_does_not_know() -> None:
     error = wire.ErrorResponse("no", "Catalog", (("sqlstate", "42P01"),))
     assert wire.decode_response(wire.encode(error, 1), 1) == wire.ErrorResponse("no")
@@ -127,7 +137,7 @@ def test_a_text_that_is_no_unicode_is_still_sent() -> None:
         (3, HEADER.format(7) + "0100" + "80" * 11, "a number does not end"),
         (1, HEADER.format(11) + "ffff 00", "1 bytes follow the end of Disconnect"),
         (1, HEADER.format(9) + "0300 00 ffff", "a chunk is missing"),
-        (3, HEADER.format(9) + "0200 ffffffff0f ffff", "expected 4294967295 elements, but 0 bytes are left"),
+        (3, HEADER.format(9) + "0200 ffffffff0f ffff", "expected 4294967295 chunks, but 0 bytes are left"),
     ],
 )
 def test_a_reader_says_what_it_met(version: int, written: str, said: str) -> None:

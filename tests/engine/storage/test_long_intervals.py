@@ -1,0 +1,43 @@
+"""An interval whose time is too long for Arrow is refused; it never arrives as another."""
+
+from __future__ import annotations
+
+import pyarrow as pa
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.storage import duck
+
+LONGEST_US = 9_223_372_036_854_775
+PLACES = (
+    "{}",
+    "[NULL, {}]",
+    "array_value({})",
+    "MAP {{1: {}}}",
+    "MAP {{{}: 1}}",
+    "(1, {})",
+    "{{'a': [[{}]], 'b': INTERVAL 1 DAY}}",
+    "union_value(b := {})::UNION(a INTEGER, b INTERVAL)",
+)
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_the_longest_leaves_as_it_is_and_a_longer_one_does_not(place: str) -> None:
+    with duck.open_instance(threads=1) as connection:
+        for sign in (1, -1):
+            query = f"SELECT {place.format(f'to_months(99999) + to_microseconds({sign} * $1)')} AS v"
+            own = connection.sql(query, params=[LONGEST_US]).to_arrow_table()
+            assert pa.Table.from_batches(duck.arrow_stream(connection, query, [LONGEST_US], 10)) == own
+            with pytest.raises(Error, match="292 years"):
+                list(duck.arrow_stream(connection, query, [LONGEST_US + 1], 10))
+
+
+def test_a_load_stores_no_other_interval_than_it_was_given() -> None:
+    with Database.open(None) as database:
+        session = database.session()
+        session.execute("CREATE TABLE t (k INTEGER, span INTERVAL) SHARD BY HASH (k) SHARDS 2")
+        with pytest.raises(Error, match="292 years"):
+            session.execute("INSERT INTO t SELECT range, INTERVAL 3000000 HOURS FROM range(4)")
+        session.execute("INSERT INTO t SELECT range, INTERVAL 125000 DAYS FROM range(4)")
+        assert session.execute("SELECT span::VARCHAR FROM t").fetchall() == [("125000 days",)] * 4
