@@ -130,12 +130,15 @@ def test_a_block_that_does_something_else_is_found(
         run_block(shell, block, capsys)
 
 
-def test_the_python_of_the_reference_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("page", [PYTHON_PAGE, page_named("dataframes.md")], ids=lambda page: page.name)
+def test_the_python_of_the_reference_runs(
+    page: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
-    blocks = re.findall(r"^```python\n(.*?)^```$", PYTHON_PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    blocks = re.findall(r"^```python\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
     assert blocks
     for block in blocks:
-        exec(compile(block, PYTHON_PAGE.name, "exec"), {})
+        exec(compile(block, page.name, "exec"), {})
 
 
 def test_the_reference_of_errors_names_every_class_with_its_sqlstate() -> None:

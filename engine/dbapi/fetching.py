@@ -40,6 +40,11 @@ class Fetching(ABC):
         del as_arrow
         return self._rows()
 
+    @property
+    def _is_on_server(self) -> bool:
+        """Whether frames are made of Arrow, since the rows wait in no DuckDB of this process. It matters to `_rest`."""
+        return False
+
     def fetchone(self) -> Row | None:
         """The next row, or None at the end."""
         with self._lock:
@@ -96,7 +101,7 @@ class Fetching(ABC):
     def df(self, *, date_as_object: bool = False) -> Any:
         """All rows that are left as a DataFrame of pandas, with the dtypes of DuckDB's own client."""
         with self._lock:
-            return frames.to_pandas(self._rest(as_arrow=False), date_as_object=date_as_object)
+            return frames.to_pandas(self._rest(as_arrow=self._is_on_server), date_as_object=date_as_object)
 
     fetch_df = df
 
@@ -116,7 +121,7 @@ class Fetching(ABC):
     def fetchnumpy(self) -> dict[str, Any]:
         """All rows that are left as an array of NumPy for each column, masked where it has NULL."""
         with self._lock:
-            return frames.to_numpy(self._rest(as_arrow=False))
+            return frames.to_numpy(self._rest(as_arrow=self._is_on_server))
 
     def torch(self) -> dict[str, Any]:
         """All rows that are left as a tensor of PyTorch for each column."""

@@ -68,11 +68,16 @@ def callers(names: Iterable[str]) -> dict[str, Any]:
     return found
 
 
-def sources(sql: str) -> list[str]:
+def sources(sql: str) -> tuple[str, ...]:
     """The names without a schema by which a statement reads, as they are written."""
+    return _sources(sql) if len(sql) <= _SHORT_CHARACTERS else _sources.__wrapped__(sql)
+
+
+@lru_cache(maxsize=256)
+def _sources(sql: str) -> tuple[str, ...]:
     kind = classify(sql).kind
     if kind in _READ_NOTHING:
-        return []
+        return ()
     lexemes = significant(sql)
     names = [
         one
@@ -84,7 +89,7 @@ def sources(sql: str) -> list[str]:
         names = [one for one in names if (folded(one.name[0]),) != tuple(map(folded, target))]
     elif kind is StatementKind.CREATE_TABLE and names and names[0].name == target:
         names = names[1:]
-    return list(dict.fromkeys(one.name[0] for one in names))
+    return tuple(dict.fromkeys(one.name[0] for one in names))
 
 
 def is_relation(value: object) -> bool:
@@ -110,7 +115,10 @@ def can_be_read_again(value: object) -> bool:
 
 
 def _is_source(value: object) -> bool:
-    return type(value) not in _NEVER_FRAMES and (is_relation(value) or is_frame(value))
+    """Cursors and connections give Arrow too, but a word of a statement never means them."""
+    if type(value) in _NEVER_FRAMES:
+        return False
+    return is_relation(value) or (not hasattr(type(value), "executemany") and is_frame(value))
 
 
 def _is_a(value: object, module: str, name: str) -> bool:

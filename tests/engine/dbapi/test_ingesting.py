@@ -5,7 +5,6 @@ from __future__ import annotations
 import pyarrow as pa
 import pytest
 
-from duckraft.engine.dbapi.ingesting import ingest
 from duckraft.engine.errors import ProgrammingError
 
 from .places import connected
@@ -20,7 +19,7 @@ def test_each_mode_takes_all_rows_of_a_stream(place: str, temporary: bool) -> No
 
         def count_after(mode: str, rows: pa.Table = ROWS) -> int:
             name = 'a "table"'
-            assert ingest(connection._runner, name, rows.to_reader(), mode, (), temporary=temporary) == 2
+            assert connection.cursor().adbc_ingest(name, rows.to_reader(), mode, temporary=temporary) == 2
             return connection.execute('SELECT count(id) FROM "a ""table"""').fetchall()[0][0]
 
         assert [count_after("create_append"), count_after("create_append")] == [2, 4]

@@ -191,14 +191,14 @@ def test_one_text_is_planned_for_the_frame_that_it_has(ours: Connection) -> None
 def test_tables_go_before_variables_and_registered_frames_before_both(ours: Connection) -> None:
     items = ARROW.slice(2)
     assert ours.execute("SELECT count(*) FROM items").fetchall() == [(3,)]
-    ours._runner.register("Items", ARROW)
-    ours._runner.register("items", items)
+    ours.register("Items", ARROW)
+    ours.register("items", items)
     assert ours.execute("SELECT count(*) FROM items").fetchall() == [(1,)]
-    ours._runner.unregister("ITEMS")
-    ours._runner.unregister("never registered")
+    ours.unregister("ITEMS")
+    ours.unregister("never registered")
     assert ours.execute("SELECT count(*) FROM items").fetchall() == [(3,)]
     with pytest.raises(ProgrammingError, match="a dict cannot be read as a table"):
-        ours._runner.register("items", {"id": [1]})
+        ours.register("items", {"id": [1]})
 
 
 def test_a_table_can_be_made_of_the_frame_of_its_name(ours: Connection) -> None:
@@ -243,7 +243,7 @@ def test_a_stream_can_be_named_twice(reading: Connection) -> None:
 
 
 def test_rows_of_the_same_connection_can_be_registered(reading: Connection) -> None:
-    reading._runner.register("earlier", reading.execute("FROM range(100000)").to_arrow_reader())
+    reading.register("earlier", reading.execute("FROM range(100000)").to_arrow_reader())
     assert reading.execute("SELECT count(DISTINCT range) FROM earlier").fetchall() == [(100_000,)]
 
 
