@@ -13,6 +13,7 @@ from . import (
     contention,
     failover,
     flood,
+    frames,
     group_failover,
     groups,
     grow,
@@ -244,6 +245,17 @@ def contention_command(context: click.Context, shards: int, sessions: int, secon
 def stream_command(context: click.Context, shards: int, rows: int, memory_limit: str, most_mb: int) -> None:
     """Read a large result to its end."""
     if not stream.run(rows, shards, memory_limit, most_mb):
+        context.exit(1)
+
+
+@main.command("frames")
+@_shards
+@_runs
+@click.option("--rows", default=1_000_000, show_default=True, type=click.IntRange(min=1))
+@click.pass_context
+def frames_command(context: click.Context, shards: int, runs: int, rows: int) -> None:
+    """Rows to pandas and Arrow, and a frame in a join, beside DuckDB."""
+    if not frames.run(rows, shards, runs):
         context.exit(1)
 
 
