@@ -229,7 +229,7 @@ class QuackConnection(asyncio.Protocol):
             case _ if not has_users and any(name == b"origin" for name, _ in request.headers):
                 self._respond(HTTPStatus.FORBIDDEN, [_TEXT], b"Browsers come in once there are users.\n")
             case b"POST", b"/quack":
-                self._respond(HTTPStatus.OK, [_MESSAGE, *more[:1]], await self._answer(body))
+                self._respond(HTTPStatus.OK, [_MESSAGE, *more[:1]], *await self._answer(body))
             case b"OPTIONS", b"/quack":
                 self._respond(HTTPStatus.NO_CONTENT, more, b"")
             case b"GET", b"/":
@@ -244,22 +244,26 @@ class QuackConnection(asyncio.Protocol):
             await self._writable.wait()
         return self._http.our_state is h11.DONE and self._http.their_state is h11.DONE
 
-    def _respond(self, status: HTTPStatus, headers: list[tuple[str, str]], body: bytes) -> None:
-        sized = [*headers, ("Content-Length", str(len(body)))]
+    def _respond(self, status: HTTPStatus, headers: list[tuple[str, str]], *body: wire.Bytes) -> None:
+        size = sum(map(len, body))
+        sized = [*headers, ("Content-Length", str(size))]
         head = self._http.send(h11.Response(status_code=status.value, reason=status.phrase, headers=sized))
-        pieces = self._http.send_with_data_passthrough(h11.Data(body)) if body else None
+        if (
+            size
+        ):  # h11 only counts, and takes anything that has a length. To join the pieces would copy all rows.
+            self._http.send_with_data_passthrough(h11.Data(cast("bytes", range(size))))
         self._http.send(h11.EndOfMessage())
-        self._write([head, *(pieces or ())])
+        self._write([head, *filter(len, body)])
 
-    def _write(self, pieces: list[bytes]) -> None:
+    def _write(self, pieces: list[wire.Bytes]) -> None:
         if not self._transport.is_closing():
             self._transport.writelines(pieces)
             self.listening.sent_bytes += sum(map(len, pieces))
 
     # Quack.
 
-    async def _answer(self, body: bytearray) -> bytes:
-        """The answer to the message that begins so."""
+    async def _answer(self, body: bytearray) -> list[wire.Bytes]:
+        """The answer to the message that begins so, in pieces."""
         sessions, version = self._shared.sessions, 1
         try:
             self._check_private()
@@ -269,7 +273,7 @@ class QuackConnection(asyncio.Protocol):
                 await self._read_whole(body, _SMALL_BYTES)
                 request = cast("wire.ConnectionRequest", wire.decode_request(begun, version))
                 version = common_version(request)
-                return await sessions.open(request, self.listening, self._address)
+                return [await sessions.open(request, self.listening, self._address)]
             conversation = sessions.find(header.connection_id)
             if conversation is None:
                 version, error = sessions.why_missing(header.connection_id)
@@ -280,12 +284,12 @@ class QuackConnection(asyncio.Protocol):
                 await self._read_whole(body, self._server.limits.message_bytes)
                 whole = bytes(body)
                 body.clear()
-                return wire.encode(await conversation.answer(header.kind, whole), version)
+                return wire.pieces_of(await conversation.answer(header.kind, whole), version)
         except (h11.RemoteProtocolError, TimeoutError):
             raise
         except Exception as error:
             self.listening.errors += 1
-            return wire.encode(error_response(error), version)
+            return wire.pieces_of(error_response(error), version)
 
     async def _read_whole(self, body: bytearray, most: int) -> None:
         if not await self._read(body, most):
