@@ -3,7 +3,7 @@
 The statement runs once all have come. So it holds no lock for as long as a client takes, and meanwhile the session can
 give the client the rows that it makes them of.
 Promises: batches may come in any order, and twice; they are read in the order of their numbers, all or none. Few are
-in memory, the others in a file without a name.
+in memory, the others in a file without a name; all as they were sent, which may be a thousandth of their values.
 Leaves to others: running the statement (`running.py`).
 """
 
@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import tempfile
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -80,8 +80,8 @@ class Stream:
         """How many of them are NULL, in each column."""
         self._schema = wire.arrow_schema(self.types)
         self._file = tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory))  # noqa: SIM115  (until `close`)
-        self._places: dict[int, tuple[int, int]] = {}
-        """Where in the file each batch begins, and how long it is."""
+        self._places: dict[int, tuple[int, int, int]] = {}
+        """Where in the file each batch begins, how long it is, and how many chunks it has."""
         self._total: int | None = None
         self._lock = threading.Lock()
 
@@ -90,15 +90,16 @@ class Stream:
         """Whether the client has said that it has sent everything."""
         return self._total is not None
 
-    def add(self, index: int, chunks: Sequence[ReadChunk]) -> None:
+    def add(self, index: int, chunks: Iterable[ReadChunk]) -> None:
         """Keep a batch, unless one of its number has come before. Raises errors.Error."""
-        if any(tuple(chunk.types) != self.types for chunk in chunks):
-            raise _violation(f"batch {index} has other columns than its statement has declared")
-        sink = pa.BufferOutputStream()
-        with pa.ipc.new_stream(sink, self._schema) as writer:
-            for chunk in chunks:
-                writer.write_batch(chunk.batch)
-        data = sink.getvalue()
+        pieces, count, nulls = [], 0, [0] * len(self.types)
+        for chunk in chunks:
+            if self._file.closed:
+                raise result_closed()
+            if chunk.types != self.types:
+                raise _violation(f"batch {index} has other columns than its statement has declared")
+            pieces.append(chunk.data)
+            count, nulls = count + chunk.rows, _added(nulls, nulls_in(chunk))
         with self._lock:
             if index in self._places:
                 return
@@ -107,12 +108,10 @@ class Stream:
             if index < 1 or self.has_ended:
                 raise _violation(f"batch {index} is none of its stream")
             try:
-                self._places[index] = (self._file.seek(0, 2), self._file.write(data))
+                self._places[index] = (self._file.seek(0, 2), self._file.write(b"".join(pieces)), len(pieces))
             except OSError as error:
                 raise file_error(error, _FAILED) from None
-            for chunk in chunks:
-                self.count += chunk.rows
-                self.nulls = [was + now for was, now in zip(self.nulls, nulls_in(chunk), strict=True)]
+            self.count, self.nulls = self.count + count, _added(self.nulls, nulls)
 
     def end(self, total: int) -> None:
         """The client has sent so many batches. Raises OperationalError if others have come."""
@@ -131,19 +130,23 @@ class Stream:
             self._file.close()
 
     def _batches(self) -> Iterator[pa.RecordBatch]:
-        for _, (start, size) in sorted(self._places.items()):
+        for _, (start, size, count) in sorted(self._places.items()):
             with self._lock:
                 try:
                     self._file.seek(start)
                     data = self._file.read(size)
                 except OSError as error:
                     raise file_error(error, _FAILED) from None
-            yield from pa.ipc.open_stream(data)
+            yield from (chunk.batch for chunk in wire.BareChunks(count, data))
 
 
 def nulls_in(chunk: ReadChunk) -> list[int]:
     """How many values of each column are NULL."""
     return [column.null_count for column in chunk.batch.columns]
+
+
+def _added(counts: Sequence[int], more: Sequence[int]) -> list[int]:
+    return [was + now for was, now in zip(counts, more, strict=True)]
 
 
 def _violation(message: str) -> OperationalError:
