@@ -38,7 +38,9 @@ def run(shards: int, rows: int, runs: int) -> bool:
         client.attach(_ours(stack, Path(folder) / "sharded", shards, rows), _TOKEN, name="duckraft")
         client.attach(_theirs(stack, Path(folder) / "plain.duckdb", rows), _TOKEN, name="duckdb")
         client(f"CREATE TABLE own AS {_ROWS.format(rows)}")
-        click.echo(f"{rows:,} rows of {_COLUMNS}; duckraft has {shards} shards; medians of {runs} runs")
+        click.echo(
+            f"{rows:,} rows of {_COLUMNS}; duckraft has {shards} shards; medians of {runs} reads, one insert"
+        )
         ratios = [_compare(client, what, sql.format("{}.wide"), runs) for what, sql in _READS.items()]
         _compare(client, "inserted", "INSERT INTO {}.filled FROM own", 1)
         sums = {
