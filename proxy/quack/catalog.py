@@ -53,7 +53,9 @@ class ClientCatalog:
         """The table that a client means by a name, if it was told one. Version 1 leaves schemas out."""
         folded = tuple(part.lower() for part in name)
         found = [table for key, table in self._told.items() if key[-len(folded) :] == folded]
-        if len(found) > 1 and self._version == 1:
+        if len(name) == 1 and self._version > 1:
+            return None  # Its user has written that, and means what the session's path says.
+        if len(found) > 1:
             raise NotSupportedError(
                 f'several schemas have a table "{name[-1]}", and DuckDB 1.5 does not say which it means',
                 hint="CALL quack_clear_cache() first.",

@@ -248,9 +248,8 @@ class QuackConnection(asyncio.Protocol):
         size = sum(map(len, body))
         sized = [*headers, ("Content-Length", str(size))]
         head = self._http.send(h11.Response(status_code=status.value, reason=status.phrase, headers=sized))
-        if (
-            size
-        ):  # h11 only counts, and takes anything that has a length. To join the pieces would copy all rows.
+        # h11 only counts, and takes anything that has a length. To join the pieces would copy all rows.
+        if size:
             self._http.send_with_data_passthrough(h11.Data(cast("bytes", range(size))))
         self._http.send(h11.EndOfMessage())
         self._write([head, *filter(len, body)])

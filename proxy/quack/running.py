@@ -17,6 +17,7 @@ from duckraft.engine.errors import Error, NotSupportedError, OperationalError
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.classify import StatementKind, begins_as_write, classify
 from duckraft.engine.sql.isolation import Isolation
+from duckraft.engine.sql.lexer import significant
 from duckraft.engine.sql.names import object_name
 from duckraft.engine.sql.split import several_statements
 from duckraft.engine.storage.rows import HANDED_IN
@@ -38,9 +39,8 @@ if TYPE_CHECKING:
 _BEGIN = "BEGIN TRANSACTION"
 _ENDS = ("COMMIT", "ROLLBACK")
 """As clients write them by themselves."""
-_COMMITS = re.compile(r"(?i)\s*(?:commit|end)\b")
 _FILLS_TABLE = re.compile(r"INSERT INTO (.+) SELECT \* FROM ", re.DOTALL)
-# As DuckDB 1.5 prints them. Before a schema stands the name under which it has attached the database.
+# As DuckDB prints them. In version 1 there stands before a schema the name under which it has attached the database.
 _DEFINES = re.compile(
     r"(?:CREATE (?:OR REPLACE )?|DROP )(?P<kind>TABLE|VIEW)(?P<if_new> +IF NOT EXISTS)? .*;", re.DOTALL
 )
@@ -83,7 +83,7 @@ class Runner:
                 else:
                     _drain(result)
             if first is None:
-                return self._run_one(last, is_alone=not earlier)
+                return self._run_one(last, is_clients_own=is_clients_own and not earlier)
             _drain(self._execute(in_own_words(last)))
             undone.pop_all()
         return rows_of(first, self._version)
@@ -171,26 +171,27 @@ class Runner:
             self._send(_BEGIN).close()
             self._owes_begin = False
 
-    def _run_one(self, sql: str, *, is_alone: bool) -> Rows:
-        scan = parse_scan(sql) if is_alone else None
+    def _run_one(self, sql: str, *, is_clients_own: bool) -> Rows:
+        scan = parse_scan(sql)
         table = None if scan is None else self._catalog.find(scan.table)
         if scan is not None and table is not None:
             return self._scan(table, scan)
-        # DuckDB 1.5 sends the definitions that it has printed inside a transaction.
-        may_print = self._version == 1 and self._catalog.was_asked
-        if is_alone and may_print and (self._owes_begin or self._session.in_transaction):
+        # In version 1 nothing tells a client's own definitions from its user's, but that they come in a transaction.
+        may_be_printed = self._version > 1 or self._owes_begin or self._session.in_transaction
+        if is_clients_own and may_be_printed and self._catalog.was_asked:
             return rows_of(self._execute_printed(sql), self._version)
         return rows_of(self._execute(in_own_words(sql)), self._version)
 
     def _execute_printed(self, sql: str) -> Result:
-        if found := _MAKES_SCHEMA.fullmatch(sql):
+        """Run what may be a definition that a client has printed, and in which it believes from now on."""
+        if self._version == 1 and (found := _MAKES_SCHEMA.fullmatch(sql)):
             return self._execute(found[1] + found[2])
         if not (found := _DEFINES.fullmatch(sql)):
             return self._execute(in_own_words(sql))
         name = object_name(sql, found["kind"])
         if len(name) == 1 and self._session.context.search_path is not None:
             raise NotSupportedError(
-                f'DuckDB 1.5 leaves out the schema of "{name[0]}" if it is main, and this session has a search path',
+                f'DuckDB leaves out the schema of "{name[0]}" if it is main, and this session has a search path',
                 hint="RESET search_path, or name the schema: FROM x.query('… main.name').",
             )
         key = ("main", *name)[-2].lower(), name[-1].lower()
@@ -206,7 +207,7 @@ class Runner:
         self._enter(kind)
         result = self._catalog.answer(sql) or self._session.execute(sql, arrow=wire.wants_arrow)
         self._session.take_notices()  # Quack has no place for them.
-        if result.tag == "ROLLBACK" and _COMMITS.match(sql):
+        if result.tag == "ROLLBACK" and significant(sql)[0].upper in ("COMMIT", "END"):
             raise OperationalError(
                 "the transaction was rolled back, since one of its statements had failed", sqlstate="25P02"
             )
@@ -232,7 +233,7 @@ class Runner:
         """The table, if this is the INSERT by which a client sends rows that it has made for all columns."""
         found = _FILLS_TABLE.fullmatch(sql[: calls[0].start])
         name = None if found is None or sql[calls[0].end :].strip("; \n") else whole_name(found[1])
-        return None if name is None or len(name) != 2 else self._catalog.find(name)
+        return None if name is None else self._catalog.find(name)
 
     def _given(
         self, table: ToldTable, types: Sequence[LogicalType], rows: int, null_counts: Sequence[int]

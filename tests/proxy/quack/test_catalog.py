@@ -71,6 +71,19 @@ def test_a_table_that_has_changed_is_refused_until_the_client_asks_again(
     assert sorted(client("SELECT #2 FROM main.t")) == [(b"a",), (b"b",), (b"c",)]
 
 
+def test_a_client_knows_the_tables_that_it_has_made_without_asking(client: Client, session: Session) -> None:
+    client.own(ASKS_TABLES)
+    client.own("BEGIN TRANSACTION")
+    client.own("CREATE OR REPLACE TABLE main.t(a DOUBLE);")
+    client.own("CREATE TABLE main.u(a DOUBLE);")
+    assert client.feed(INSERT, ["DOUBLE"], [(1.5,)]) == [(1,)]
+    client.own("COMMIT")
+    assert client("SELECT #1 FROM main.t") == [(1.5,)]
+    session.execute("ALTER TABLE u ALTER a TYPE VARCHAR")
+    with pytest.raises(RefusedError, match="quack_clear_cache"):
+        client("SELECT #1 FROM main.u")
+
+
 def test_a_null_that_stands_for_a_default_is_never_stored(client: Client) -> None:
     client("CREATE SEQUENCE n")
     client(

@@ -73,7 +73,7 @@ def test_a_commit_that_has_not_committed_fails(client: Client) -> None:
     with pytest.raises(RefusedError, match="42P01"):
         client("FROM nosuch")
     with pytest.raises(RefusedError, match="was rolled back") as raised:
-        client("COMMIT")
+        client("-- done\nCOMMIT;")
     assert raised.value.kind == "TransactionContext"
     assert client("SELECT count(*) FROM t") == [(3,)]
 
@@ -85,4 +85,7 @@ def test_a_session_keeps_its_settings_and_speaks_duckdb_whatever_the_server_says
         client("CREATE SCHEMA s; USE s; CREATE TABLE t AS SELECT 42 AS a")
         client.own(ASKS_TABLES)
         assert client("FROM t") == [(42,)]
+        client("CREATE TEMP TABLE u AS SELECT 1; CREATE TABLE main.u AS SELECT 2")
+        client.own(ASKS_TABLES)
+        assert client("SELECT #1 FROM u") == [(1,)]
         assert sorted(client("SELECT #1 FROM main.t")) == [(1,), (2,), (3,)]
