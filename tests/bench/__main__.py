@@ -27,6 +27,7 @@ from . import (
     partitions,
     pgbench,
     point,
+    quack,
     reads,
     reshard,
     route,
@@ -470,6 +471,16 @@ def reshard_command(
 ) -> None:
     """Change the layout of a table on three nodes while eight sessions use it."""
     context.exit(0 if reshard.run(rows, kills, count, seed, pause) else 1)
+
+
+@main.command("quack")
+@_shards
+@click.option("--rows", default=1_000_000, show_default=True, type=click.IntRange(min=1))
+@click.option("--runs", default=21, show_default=True, type=click.IntRange(min=1), help="Of each read.")
+@click.pass_context
+def quack_command(context: click.Context, shards: int, rows: int, runs: int) -> None:
+    """A real DuckDB 1.5.5 reads and inserts rows by Quack, beside DuckDB's own server."""
+    context.exit(0 if quack.run(shards, rows, runs) else 1)
 
 
 @main.command("grow")
