@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...errors import Error
 from ...results.result import Result
+from ...session import Session
 from ...storage.client_types import DuckDBPyType, sqltype
 from ...storage.previews import PREVIEW_ROWS, Preview, travelling_type
 from ...types import Column, Parameters, Row
@@ -199,6 +200,10 @@ class Bound(Fetching):
         if self._open is None:
             self._open = self._execute(self._query)
         return self._open
+
+    @property
+    def _is_on_server(self) -> bool:
+        return not isinstance(self._connection.session, Session)
 
     def _rest(self, *, as_arrow: bool) -> Result:
         self._connection._check_open()
