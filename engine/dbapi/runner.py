@@ -129,6 +129,16 @@ class Runner:
             _read_out(with_rows)
             return last
 
+    def run_around(
+        self, around: Callable[[str], str], query: str, parameters: Parameters, messages: list[Message]
+    ) -> Result:
+        """Run what `around` makes of a query, with the frames that the query names. Raises errors.Error."""
+        with self.lock:
+            query, parameters = self._prepared(_checked(query), _given(parameters), None)
+            result = self.session.execute(around(query), parameters)
+            messages += _messages(self.session)
+            return result
+
     def _run_one(
         self,
         sql: str,
