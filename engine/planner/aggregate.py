@@ -54,6 +54,10 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
             _collect_aggregates(item, binder, found)
             if not found:
                 groups.append(item.unalias())
+        if groups and not any(
+            one.find(exp.Column, exp.Star, exp.Columns, exp.PositionalColumn) for one in groups
+        ):
+            return "GROUP BY ALL leaves constants out"
     elif group is not None:
         groups += [_group_expression(item, block) for item in group.expressions]
     return Grouping(tuple(dict.fromkeys(groups)), tuple(dict.fromkeys(aggregates)))

@@ -133,3 +133,16 @@ def test_an_aggregate_of_outer_columns_in_a_subquery_is_one_of_all_shards(query,
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(100)")
         session.execute("CREATE TABLE r REFERENCE AS SELECT 7 AS g")
         assert session.execute(query).fetchall() == expected
+
+
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        ("SELECT 1 FROM t GROUP BY ALL", [(1,)] * 3),
+        ("SELECT 'none', count(*) FROM t WHERE k % 9 = 8 GROUP BY ALL", [("none", 0)]),
+    ],
+)
+def test_group_by_all_does_not_group_by_constants(query, expected) -> None:
+    with Database.open(shards=4) as database, database.session() as session:
+        session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(3)")
+        assert session.execute(query).fetchall() == expected
