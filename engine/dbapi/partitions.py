@@ -15,6 +15,7 @@ import threading
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, overload
@@ -22,11 +23,11 @@ from typing import TYPE_CHECKING, Any, Protocol, overload
 import pyarrow as pa
 
 from ..database import Database
-from ..errors import InterfaceError, OperationalError, ProgrammingError, QueryCanceledError
+from ..errors import InterfaceError, OperationalError, QueryCanceledError
 from ..results.opening import always
 from ..sql.partitions import Verb, statement_of
 from ..storage.row_files import RowFiles
-from ..types import Parameters, Row
+from ..types import Parameters
 
 if TYPE_CHECKING:
     from .connection import Connection
@@ -132,13 +133,13 @@ class Partitions(Sequence[Partition]):
     """
 
     def __init__(self, connection: Connection, sql: str, parameters: Parameters = None) -> None:
-        if not isinstance(sql, str):
-            raise ProgrammingError(f"a query is a str, not {type(sql).__name__}", sqlstate="42601")
         self._connection = connection
-        told = run_for(connection, statement_of(Verb.OF, sql), parameters)
+        database = connection.database
+        connection.messages.clear()
+        of_query = partial(statement_of, Verb.OF)
+        told = connection._runner.run_around(of_query, sql, parameters, connection.messages).fetchall()
         self._name, schema, directory = told[0][:3]
         self.schema: pa.Schema = pa.ipc.read_schema(pa.py_buffer(schema))
-        database = connection.database
         self._parts = []
         for *_, shard, group, nodes, addresses, tickets in told:
             roads: Sequence[_Road]
@@ -173,14 +174,6 @@ class Partitions(Sequence[Partition]):
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-
-def run_for(connection: Connection, sql: str, parameters: Parameters = None) -> list[Row]:
-    """The rows of a statement of ours; what it has to tell is in the connection's `messages`. Raises errors.Error."""
-    with connection.cursor() as cursor:
-        rows = cursor.execute(sql, parameters).fetchall()
-        connection.messages[:] = cursor.messages
-    return rows
 
 
 def close_named(connection: Connection, name: str) -> None:

@@ -12,24 +12,20 @@ Leaves to others: keeping the rows, inserting them (`running/partitions/sinks.py
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import closing
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 import pyarrow as pa
 
 from ..database import Database
-from ..errors import InterfaceError, OperationalError, ProgrammingError
-from ..sql.lexer import significant
-from ..sql.names import name_at
+from ..errors import DataError, InterfaceError, OperationalError, ProgrammingError
 from ..sql.partitions import Verb, statement_of
 from ..storage.row_files import RowFiles
-from ..storage.rows import HANDED_IN
-from ..types import quote_identifier
-from .partitions import close_named, run_for
+from .partitions import close_named
 
 if TYPE_CHECKING:
     from .connection import Connection
@@ -37,8 +33,6 @@ if TYPE_CHECKING:
     from .sessions import AnySession
 
 OnConflict = Literal["error", "ignore", "replace"]
-
-_INSERTS = {"error": "INSERT", "ignore": "INSERT OR IGNORE", "replace": "INSERT OR REPLACE"}
 
 
 class Sink:
@@ -48,10 +42,14 @@ class Sink:
         self.table = table
         self._connection: Connection | None = connection
         self._is_over = False
-        [(self._name, directory, address, columns)] = run_for(
-            connection, statement_of(Verb.FOR, _insert(table, on_conflict))
-        )
-        self._columns: list[str] = columns
+        if not isinstance(table, str) or on_conflict not in get_args(OnConflict):
+            raise ProgrammingError(
+                f"a sink takes the name of a table, and as on_conflict one of {', '.join(get_args(OnConflict))}",
+                sqlstate="22023",
+            )
+        opened = connection.cursor().execute(statement_of(Verb.FOR, table, on_conflict))
+        [(self._name, directory, address, names, types)] = opened.fetchall()
+        self._types: dict[str, str] = {name.lower(): kind for name, kind in zip(names, types, strict=True)}
         database = connection.database
         self._place: RowFiles | _AtServer = (
             RowFiles(Path(directory))
@@ -64,17 +62,34 @@ class Sink:
 
         rows: a DataFrame, anything of Arrow, or an iterable of record batches. Raises errors.Error.
         """
-        reader = _reader(rows)
-        if reader is None:
-            return ""
-        known = {name.lower() for name in self._columns}
-        if unknown := [name for name in reader.schema.names if name.lower() not in known]:
+        try:
+            reader = _reader(rows, self._types.keys())
+            if reader is None or not reader.schema.names:
+                return ""
+            for field in reader.schema:
+                self._check(field)
+            return self._place.add(reader.schema, reader)[0]
+        except (pa.ArrowInvalid, pa.ArrowTypeError, pa.ArrowNotImplementedError) as error:
+            raise DataError(
+                f"the rows for {self.table} cannot be made Arrow of: {error}",
+                sqlstate="22000",
+                hint="Give each column one type, the same in all batches.",
+            ) from None
+
+    def _check(self, field: pa.Field) -> None:
+        kind = self._types.get(field.name.lower())
+        if kind is None:
             raise ProgrammingError(
-                f'table {self.table} has no column "{unknown[0]}"',
+                f'table {self.table} has no column "{field.name}"',
                 sqlstate="42703",
-                hint=f"Its columns are {', '.join(self._columns)}.",
+                hint=f"Its columns are {', '.join(self._types)}.",
             )
-        return self._place.add(reader.schema, reader)[0]
+        if kind == "BIT" and field.type in (pa.binary(), pa.large_binary(), pa.binary_view()):
+            raise DataError(
+                f'bytes for column "{field.name}" may be its bits, or the form in which DuckDB exports them',
+                sqlstate="42804",
+                hint="Give them as texts of 0 and 1: SELECT bits::VARCHAR.",
+            )
 
     def commit(self, receipts: Iterable[str]) -> int:
         """Insert the rows of these receipts, and close. Returns how many there were.
@@ -153,27 +168,12 @@ class _AtServer:
         return self.reach.session(None)
 
 
-def _insert(table: str, on_conflict: str) -> str:
-    """The statement that a sink is for. Raises ProgrammingError."""
-    if on_conflict not in _INSERTS:
-        raise ProgrammingError(f"on_conflict is one of {', '.join(_INSERTS)}", sqlstate="22023")
-    lexemes = significant(table) if isinstance(table, str) else []
-    found = name_at(lexemes, 0) if lexemes else None
-    if found is None or found[1] != len(lexemes):
-        raise ProgrammingError(
-            f"{table!r} is no name of a table",
-            sqlstate="42602",
-            hint='Write it as in SQL: shop."Order Lines".',
-        )
-    name = ".".join(map(quote_identifier, found[0]))
-    return f"{_INSERTS[on_conflict]} INTO {name} BY NAME SELECT * FROM {quote_identifier(HANDED_IN)}"
-
-
-def _reader(rows: Any) -> pa.RecordBatchReader | None:
-    """Rows of any kind as Arrow; None for an iterable without a batch. Raises ProgrammingError."""
+def _reader(rows: Any, columns: Collection[str]) -> pa.RecordBatchReader | None:
+    """Rows of any kind as Arrow; None for an iterable without a batch. columns: the table's, in lower case."""
     pandas = sys.modules.get("pandas")
     if pandas is not None and isinstance(rows, pandas.DataFrame):
-        rows = pa.Table.from_pandas(rows, preserve_index=False)
+        levels = [name for name in rows.index.names if str(name).lower() in columns and name not in rows]
+        rows = pa.Table.from_pandas(rows.reset_index(levels) if levels else rows, preserve_index=False)
     if hasattr(rows, "__arrow_c_stream__"):
         return rows if isinstance(rows, pa.RecordBatchReader) else pa.RecordBatchReader.from_stream(rows)
     batches = iter(rows) if isinstance(rows, Iterable) else iter([rows])

@@ -133,6 +133,7 @@ _MANY = 1 << 30
 _GONE_TO_GROUPS = "a table of the statement is over groups by now"
 _REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
 """What may do so. A statement of a known shape is not taken apart to find that out."""
+_CLOSES = re.compile(r"PARTITIONS CLOSE\b")
 _MAY_TAKE_AWAY = re.compile(r"(?i)\s*(?:drop|alter|create|--|/\*)")
 _MAY_NAME = frozenset(
     {
@@ -146,6 +147,8 @@ _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement. Raises errors.Error."""
+    if context.partitions and _CLOSES.match(statement.written):
+        return _partitions(context, statement, parameters)  # Also in a transaction that has failed.
     outer = context.begun
     try:
         while True:

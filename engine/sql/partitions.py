@@ -2,7 +2,7 @@
 
     PARTITIONS OF 'query'                       with the parameters of the query; a row for each partition
     PARTITIONS READ 'ticket'                    its rows, as Arrow, in any session of the same user
-    PARTITIONS FOR 'INSERT …'                   opens a sink
+    PARTITIONS FOR 'table', 'on conflict'       opens a sink
     PARTITIONS WRITE 'name'                     with rows handed in, in any session of the same user; a receipt
     PARTITIONS COMMIT 'name', 'receipt', …      inserts these rows, and closes the sink
     PARTITIONS CLOSE 'name'

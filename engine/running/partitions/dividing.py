@@ -39,6 +39,7 @@ from .snapshots import WHOLE, DefinitionsChangedError
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ...catalog.model import Catalog, GroupedTable
     from ..context import Context
 
 COLUMNS = (
@@ -146,27 +147,40 @@ def _attempt(
     if (why := _sees_more(context, viewed.text)) is not None:
         return why
     tables = named(context, viewed) if catalog.grouped else []
-    groups = groups_for(tables)
     sql = written_out(context.gateway, viewed.text) if tables else viewed.text
     with context.binder.given(parameters) as binder:
-        planned = planned_over(catalog, groups, context.temporaries) if tables else catalog
+        planned = planned_over(catalog, groups_for(tables), context.temporaries) if tables else catalog
         places = shardwise(sql, parameters, planned, binder)
     if isinstance(places, str):
         return places
     # As any query, this one waits for definitions that are not committed, and for rows that are changing places.
     with closing(_run(context, f"{_without_semicolon(statement)}\nLIMIT 0", parameters)) as result:
         schema = result.fetch_record_batch().schema
-    query = (sql, parameters)
+    try:
+        return schema, _kept(context, stack, catalog, tables, places, (sql, parameters))
+    except ProgrammingError as error:  # Such as for a column whose name says which database or view it is of.
+        stack.close()
+        return f"a shard does not take its text ({error.message.splitlines()[0]})"
+
+
+def _kept(
+    context: Context,
+    stack: ExitStack,
+    catalog: Catalog,
+    tables: Sequence[GroupedTable],
+    places: dict[int, int],
+    query: tuple[str, Parameters],
+) -> list[_Partition]:
+    """Have snapshots kept of some places, by the numbers of their shards. tables: those over groups."""
     if tables:
+        groups = groups_for(tables)
         kept = keep_in_groups(context, stack, [groups[place] for place in places.values()], tables, query)
         forwarding.catch_up(context)
         if context.gateway.catalog.version != catalog.version:
             raise DefinitionsChangedError
-        return schema, [
-            _Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in kept.items()
-        ]
+        return [_Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in kept.items()]
     keepers = keep_at_home(context, stack, list(places.values()), query, catalog.version)
-    return schema, [
+    return [
         _Partition(shard, None, _tickets(keepers, place, turn))
         for turn, (shard, place) in enumerate(places.items())
     ]

@@ -18,9 +18,12 @@ import pyarrow as pa
 
 from ...errors import ProgrammingError
 from ...gateway.access_control import EMBEDDED
+from ...gateway.home import HOME
 from ...results.opening import Opening, exactly
 from ...results.result import Result
-from ...sql.classify import StatementKind
+from ...sql.lexer import significant
+from ...sql.names import folded, name_at
+from ...sql.partitions import malformed
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...storage import interruption
@@ -35,6 +38,7 @@ from . import registry
 from .addresses import addresses
 
 if TYPE_CHECKING:
+    from ...catalog.model import Table
     from ..context import Context
 
 _OPENED = (
@@ -42,7 +46,9 @@ _OPENED = (
     Column("directory", "VARCHAR"),
     Column("address", "VARCHAR"),
     Column("columns", "VARCHAR[]"),
+    Column("types", "VARCHAR[]"),
 )
+_INSERTS = {"error": "INSERT", "ignore": "INSERT OR IGNORE", "replace": "INSERT OR REPLACE"}
 _WRITTEN = (Column("receipt", "VARCHAR"), Column("rows", "BIGINT"))
 
 
@@ -54,35 +60,48 @@ class _Sink:
     files: RowFiles
 
 
-def open_sink(context: Context, insert: str) -> Result:
-    """Open one, if the session may run this INSERT. Raises errors.Error."""
+def open_sink(context: Context, named: str, on_conflict: str) -> Result:
+    """Open one for a table, named as in SQL, if the session may insert into that. Raises errors.Error."""
+    if on_conflict not in _INSERTS:
+        raise malformed()
     forwarding.catch_up(context)
-    statement = Statement(context.as_meant(insert))
-    columns = _columns(context, statement)
-    permission.admit(context, statement)
+    table = _table(context, named)
+    # In full: a temporary table that comes later must not get the rows.
+    target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
+    insert = f"{_INSERTS[on_conflict]} INTO {target} BY NAME SELECT * FROM {quote_identifier(HANDED_IN)}"
+    permission.admit(context, Statement(insert))
     name, cluster = registry.new_name(), context.gateway.cluster
     with registry.opening(context, name) as stack:
         files = registry.new_files(context, stack)
-        registry.publish(context, stack, name, _Sink(statement.text, files))
+        registry.publish(context, stack, name, _Sink(insert, files))
         address = None if cluster is None else addresses(context).get(cluster.node)
     directory = str(files.directory) if context.client.protocol == EMBEDDED else None
-    return Result(_OPENED, "SELECT", rows=[(name, directory, address, columns)], rowcount=1)
+    names, types = [one.name for one in table.columns], [one.type for one in table.columns]
+    return Result(_OPENED, "SELECT", rows=[(name, directory, address, names, types)], rowcount=1)
 
 
-def _columns(context: Context, statement: Statement) -> list[str]:
-    """The names of those that the table of an INSERT has. Raises ProgrammingError."""
-    name = name_of_target(statement.text) if statement.kind is StatementKind.INSERT else None
-    if name is None:
-        raise ProgrammingError("a sink is for a table", sqlstate="42601", hint="Name it as in SQL.")
+def _table(context: Context, named: str) -> Table:
+    """That which a name means in the session. Raises ProgrammingError."""
+    lexemes = significant(named)
+    found = name_at(lexemes, 0) if lexemes else None
+    if found is None or found[1] != len(lexemes):
+        raise ProgrammingError(
+            f"{named!r} is no name of a table",
+            sqlstate="42602",
+            hint='Write it as in SQL: shop."Order Lines".',
+        )
+    written = ".".join(map(quote_identifier, found[0]))
+    name = name_of_target(context.as_meant(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
     gateway, grouped = context.gateway, find(context, name)
     table = grouped.table if grouped else gateway.catalog.table(*gateway.schema_and_name(name))
-    if table is None or gateway.is_elsewhere(name):
+    is_temporary = len(name) == 1 and folded(name[0]) in context.temporaries
+    if table is None or is_temporary or gateway.is_elsewhere(name):
         raise ProgrammingError(
-            f"Table with name {name[-1]} does not exist!",
+            f"the database has no table {named}",
             sqlstate="42P01",
-            hint="A sink is for a table of the database. CREATE TABLE comes first, and says how it is sharded.",
+            hint="A sink is for no temporary or attached table. CREATE TABLE comes first, and says how it is sharded.",
         )
-    return [column.name for column in table.columns]
+    return table
 
 
 def write(context: Context, name: str) -> Result:

@@ -8,10 +8,12 @@ Leaves to others: which query (`planner/shardwise.py`), that other nodes have th
 
 from __future__ import annotations
 
+import copy
 import threading
 import time
 from collections.abc import Collection
 from contextlib import ExitStack
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from ...errors import Error, OperationalError, SerializationError
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 WHOLE = -2
 """In the place of a shard: all of this database, which is a group."""
 COPIES = 3
+_KEEP_TIME_ZONE = "SET SESSION TimeZone = system.main.current_setting('TimeZone')"
 _CATCH_UP_S = 0.4
 _PATIENCE_S = 1.0
 """A reader that is told to stop mostly does so with its next batch. Interrupting it would cost the snapshot."""
@@ -50,7 +53,7 @@ class Snapshots:
 
     def __init__(self, sql: str, parameters: Parameters) -> None:
         self._sql = sql
-        self._parameters = parameters
+        self._parameters = copy.deepcopy(parameters)  # The caller may go on changing its lists.
         self._lock = threading.RLock()  # A result that is collected as garbage gives its connection back.
         self._free: dict[int, list[duck.Connection]] = {}
         self._in_use: dict[duck.Connection, int] = {}
@@ -68,8 +71,10 @@ class Snapshots:
                 for connection in copies:
                     duck.execute(connection, "BEGIN")
                     look(connection, list(transactions.stores) if place == WHOLE else [place])
-        for connection in self._free.get(WHOLE, ()):  # The gateway's views have a snapshot of their own.
+        for connection in chain.from_iterable(self._free.values()):
+            # The gateway's views, macros and types have a snapshot of their own, which begins with a look, too.
             duck.rows(connection, f"DESCRIBE {self._sql}", self._parameters)
+            duck.execute(connection, _KEEP_TIME_ZONE)
 
     def read(self, context: Context, place: int) -> Result:
         """The rows of the query on one shard, as Arrow. Raises errors.Error."""

@@ -30,8 +30,8 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
             return dividing.divide(context, query, parameters)
         case Verb.READ, [str(ticket)]:
             return reading.read(context, reading.Ticket.decode(ticket))
-        case Verb.FOR, [str(insert)]:
-            return sinks.open_sink(context, insert)
+        case Verb.FOR, [str(table), str(on_conflict)]:
+            return sinks.open_sink(context, table, on_conflict)
         case Verb.WRITE, [str(name)]:
             return sinks.write(context, name)
         case Verb.COMMIT, [str(name), *receipts]:

@@ -6,16 +6,20 @@ import gc
 import multiprocessing
 import pickle
 import threading
+import time
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
+from contextlib import closing
 
 import duckdb
+import pyarrow as pa
 import pytest
 
 import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.dbapi.partitions import Partition
 from duckraft.engine.running.partitions import registry, snapshots
+from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.serving import serving
 
@@ -53,6 +57,8 @@ QUERIES = {
     "SELECT w FROM few WHERE n > 3": 4,
     # What would be wrong shard by shard.
     "FROM counted": None,
+    "SELECT memory.main.t.k FROM t": None,
+    "SELECT main.few.n FROM few": None,
     "SELECT (SELECT sum(t.k)) FROM t": None,
     "SELECT (SELECT max(t.k) FROM r LIMIT 1) FROM t": None,
     "SELECT (SELECT sum(a.k)) FROM (FROM t) a": None,
@@ -162,6 +168,39 @@ def test_what_comes_later_does_not_show(connection, sql):
         ):
             connection.execute(later)
             assert rows_of(parts) == before, later
+
+
+def test_the_query_keeps_its_meaning(connection):
+    connection.execute("CREATE TYPE n AS INTEGER")
+    wanted = [1, 2]
+    sql = "SELECT upper(v), hour(to_timestamp(k)), (k / 4)::n FROM t WHERE list_contains(?, k)"
+    before = rows_in(connection.execute(sql, [wanted]).fetch_arrow_table())
+    with connection.partitions(sql, [wanted]) as parts:
+        wanted.append(3)
+        connection.execute("DROP TYPE n; CREATE TYPE n AS FLOAT")
+        if isinstance(connection.database, Database):  # Only a superuser may.
+            connection.execute("CREATE MACRO upper(x) AS 'later'; SET GLOBAL TimeZone = 'Pacific/Kiritimati'")
+        assert (len(parts), rows_of(parts)) == (4, before)
+
+
+def test_a_frame_of_the_caller(connection):
+    wanted = pa.table({"k": [3, 4]})  # noqa: F841  (the query names it)
+    with connection.partitions("SELECT v FROM t JOIN wanted USING (k)") as parts:
+        assert rows_of(parts) == Counter([("v3",), ("v4",)])
+
+
+@pytest.mark.timed
+def test_a_connection_is_not_idle_while_others_may_read():
+    with (
+        Database.open() as database,
+        serving(database, LinesConnection, limits=Limits(idle_timeout_s=1)) as running,
+    ):
+        url = f"duckraft://127.0.0.1:{running.port}"
+        with duckraft.connect(url) as connection, connection.partitions("SELECT 1") as parts:
+            with closing(duckraft.connect(url)) as idle:
+                while not idle.session.notice_loss():
+                    time.sleep(0.05)
+            assert rows_of(parts) == Counter([(1,)])
 
 
 def test_parameters_settings_and_the_search_path_hold_for_the_readers(connection):

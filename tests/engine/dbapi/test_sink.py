@@ -77,9 +77,11 @@ def test_rows_of_any_kind_and_of_different_columns(connection):
             iter(pa.table({"k": ["5"], "v": pa.array(["five"]).dictionary_encode()}).to_batches()),
             iter([]),
             keys(),
+            pd.DataFrame(),
+            pd.DataFrame({"k": [6], "v": ["six"]}).set_index("k"),
         )
-        assert sink.commit(map(sink.write, given)) == 5
-    assert rows(connection) == [(1, "one"), (2, None), (3, "none"), (4, "none"), (5, "five")]
+        assert sink.commit(map(sink.write, given)) == 6
+    assert rows(connection) == [(1, "one"), (2, None), (3, "none"), (4, "none"), (5, "five"), (6, "six")]
 
 
 def test_values_arrive_as_they_were(connection):
@@ -156,4 +158,27 @@ def test_mistakes_are_told_before_any_work(connection):
     with connection.sink("t") as sink:
         assert state_of(lambda: sink.write(pa.table({"key": [1]}))) == "42703"
         assert state_of(lambda: sink.write([(1, "one")])) == "22023"
+        assert state_of(lambda: sink.write(pd.DataFrame({"k": [1, "one"]}))) == "22000"
         assert sink.commit([]) == 0
+    connection.execute("CREATE TABLE b AS SELECT '101'::BIT AS bits")
+    with connection.sink("b") as sink, connection.partitions("FROM b") as parts:
+        assert state_of(lambda: sink.write(parts[0])) == "42804"
+        sink.close()
+
+
+def test_a_temporary_table_of_the_same_name_gets_no_rows(connection):
+    with connection.sink("t") as sink:
+        connection.execute("CREATE TEMP TABLE t (k BIGINT)")
+        assert state_of(lambda: connection.sink("t")) == "42P01"
+        sink.commit([sink.write(keys(1))])
+    connection.execute("DROP TABLE temp.t")
+    assert rows(connection) == [(1, "none")]
+
+
+def test_it_is_closed_in_a_transaction_that_has_failed(connection):
+    sink = connection.sink("t")
+    connection.begin()
+    assert state_of(lambda: sink.commit([sink.write(keys(1, 1))])) == "23505"
+    sink.close()
+    connection.rollback()
+    assert state_of(lambda: sink.write(keys(2))) == "55000"
