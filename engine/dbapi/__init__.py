@@ -12,6 +12,7 @@ DuckDB's client, so that a script which inserts and ends loses nothing. `begin()
 `autocommit = False`, which PEP 249 has at first, make transactions; `commit()` and `rollback()` end them.
 Threads may share the module, not connections: `duplicate()` gives another one to the same database. Where they share
 one all the same, each call waits for the one before.
+Connections also have what DuckDB's client has beyond PEP 249, such as lazy relations (`further.py`, `members.py`).
 """
 
 from __future__ import annotations

@@ -49,7 +49,7 @@ OF_THIS_PROCESS = {
 def difference(script: Path, *, over_server: bool = False) -> str:
     """The lines that the two runs do not share; empty if there are none. Raises what the script does with DuckDB."""
     text = script.read_text()
-    with _default_connection(duckdb, ":memory:"):
+    with _default_of_duckdb():
         expected = _printed(text, script)
     assert expected, f"{script.name} prints nothing"
     text = re.sub(r"(?m)^import duckdb$", "import duckraft as duckdb", text).replace(
@@ -63,7 +63,7 @@ def difference(script: Path, *, over_server: bool = False) -> str:
             server = stack.enter_context(serving(database, LinesConnection))
             place = f"duckraft://127.0.0.1:{server.port}"
             text = text.replace("duckdb.connect()", f"duckdb.connect({place!r})")
-        stack.enter_context(_default_connection(duckraft, place))
+        duckraft.set_default_connection(stack.enter_context(duckraft.connect(place)))
         try:
             got = _printed(text, script)
         except duckraft.Error as error:
@@ -74,14 +74,15 @@ def difference(script: Path, *, over_server: bool = False) -> str:
 
 
 @contextmanager
-def _default_connection(module: Any, place: str) -> Iterator[None]:
-    before = module.default_connection()
-    with module.connect(place) as connection:
-        module.set_default_connection(connection)
+def _default_of_duckdb() -> Iterator[None]:
+    """An empty database as its default one, and then that which others in this process may use."""
+    before = duckdb.default_connection()
+    with duckdb.connect() as connection:
+        duckdb.set_default_connection(connection)
         try:
             yield
         finally:
-            module.set_default_connection(before)
+            duckdb.set_default_connection(before)
 
 
 def _printed(text: str, script: Path) -> str:

@@ -203,7 +203,7 @@ class Bound(Fetching):
 
     @property
     def _is_on_server(self) -> bool:
-        return not isinstance(self._connection.session, Session)
+        return not isinstance(self._connection._runner.session, Session)
 
     def _rest(self, *, as_arrow: bool) -> Result:
         self._connection._check_open()

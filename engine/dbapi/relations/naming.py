@@ -14,6 +14,7 @@ from ...errors import NotSupportedError
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.names import folded
 from ...sql.references import Reference, Sort, references
+from ...sql.target import start_of_target
 from ...types import quote_identifier
 
 _NO_ALIAS = frozenset(
@@ -70,10 +71,11 @@ def written_in(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[str,
     lexemes = significant(text)
     by_name = {folded(name): source for name, source in sources.items()}
     at = {lexeme.start: index for index, lexeme in enumerate(lexemes)}
+    target = None if lexemes[0].upper == "COPY" else start_of_target(lexemes)  # What is made or changed.
     parts, end, frames = [], 0, dict[str, object]()
     for found in sorted(_tables(lexemes), key=lambda one: one.start):
         source = by_name.get(folded(found.name[0]))
-        if source is None:
+        if source is None or at[found.start] == target:
             continue
         _check_unshadowed(found.name[0], source, lexemes)
         index = at[found.start]

@@ -242,7 +242,7 @@ class Relation(Bound, Shortcuts):
         """The rows that both have, as often as both have them."""
         return self._combined("INTERSECT ALL", other_rel)
 
-    def query(self, virtual_table_name: str, sql_query: str) -> Relation | None:
+    def query(self, virtual_table_name: str, sql_query: str) -> Relation:
         """As `Connection.sql`, of a text in which the relation has this name."""
         return self._connection._sql(sql_query, "", None, {virtual_table_name: self})
 

@@ -37,11 +37,10 @@ class Sources:
     def _self(self) -> Connection:
         return cast("Connection", self)
 
-    def sql(self, query: str, *, alias: str = "", params: Parameters = None) -> Relation | None:
+    def sql(self, query: str, *, alias: str = "", params: Parameters = None) -> Relation:
         """The relation of a query, which runs when its rows are asked for.
 
         Any other statement runs now, and its relation holds what it gave. So do all but the last of several.
-        None for a text without a statement.
         """
         return self._sql(query, alias, params, {})
 
@@ -112,9 +111,7 @@ class Sources:
             return self._of(self._source_of(captured[name]), "VIEW_RELATION", name)
         return self._of(Source(table, captured), kind, pieces.qualified(name)[-1])
 
-    def _sql(
-        self, text: str, alias: str, parameters: Parameters, named: Mapping[str, object]
-    ) -> Relation | None:
+    def _sql(self, text: str, alias: str, parameters: Parameters, named: Mapping[str, object]) -> Relation:
         """named: objects that the text knows by these names, before any table."""
         connection, alias = self._self, alias or new_alias()
         connection._check_open()
@@ -122,7 +119,7 @@ class Sources:
             raise ParserException(f"a statement is a str, not {type(text).__name__}")
         statements = split_script(text).all_statements()
         if not statements:
-            return None
+            return Outcome(connection, self._run_now(text, parameters, {}), alias)
         last = statements[-1]
         lexemes = significant(last.text)
         connection.messages.clear()

@@ -69,7 +69,7 @@ def test_what_is_no_query_runs_once_and_at_once(con: Connection) -> None:
     assert con.sql("UPDATE once SET n = n + 1").fetchall() == [(2,)]
     assert (len(added), added.sum("n").fetchall(), sorted(added.df()["n"])) == (2, [(3,)], [1, 2])
     assert "│ int32 │" in repr(added)
-    assert con.sql("-- nothing") is None
+    assert con.sql("-- nothing").fetchall() == []
     assert con.sql("SHOW SHARDS").filter("table_name = 'once'").shape[0] == 3
     assert con.sql("DELETE FROM once; SELECT count(*) FROM once").fetchall() == [(0,)]
 

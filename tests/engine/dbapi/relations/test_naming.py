@@ -62,3 +62,11 @@ def test_a_temporary_view_over_a_frame_is_read(con: Connection) -> None:
     frame = pd.DataFrame({"n": [5]})  # noqa: F841
     con.sql("CREATE TEMP VIEW over_frame AS FROM frame")
     assert con.sql("FROM over_frame").fetchall() == con.view("over_frame").fetchall() == [(5,)]
+
+
+def test_what_is_made_or_changed_is_never_a_relation(con: Connection) -> None:
+    kept = con.table("t").filter("k = 3").project("k")
+    con.sql("CREATE TABLE kept AS SELECT k + 1 AS k FROM kept")
+    assert (kept.fetchall(), con.sql("FROM kept").fetchall()) == ([(3,)], [(4,)])
+    with pytest.raises(duckraft.CatalogException):
+        con.table("kept").query("alike", "DELETE FROM alike")
