@@ -253,7 +253,9 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self._end(OperationalError("others wait to log in", sqlstate="53300", retryable=True))
 
     def expire(self) -> None:
-        """It was idle for too long. In the event loop."""
+        """It was idle for too long, unless others may be using its partitions or sinks. In the event loop."""
+        if self._session is not None and self._session.context.partitions:
+            return
         self._end(OperationalError("the connection was idle for too long", sqlstate="57P05"))
 
     # What the event loop calls.
