@@ -16,7 +16,8 @@ from duckraft.engine.types import Column
 from . import wire
 from .wire import Chunk, LogicalType
 
-BATCH_BYTES = 1 << 20
+BATCH_BYTES = 4 << 20
+"""Each batch is a request, and for most clients a socket: with 1 MiB these take a fifth of a scan's time."""
 _MOST_BYTES_AT_ONCE = 256 << 20
 """Of an answer that the client wants whole."""
 _READ_ROWS = 16_384
