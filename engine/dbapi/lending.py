@@ -56,6 +56,11 @@ class Lender:
         self._behind: dict[str, Frames] = {}
         """By the folded name of a temporary view: what it was defined over."""
 
+    @property
+    def has_lent(self) -> bool:
+        """Whether there is something to take back."""
+        return bool(self._lent)
+
     def capture(self, sql: str) -> dict[str, Any]:
         """What the names in a statement mean that are not the database's. Raises errors.Error."""
         found = variables.named_in(sql)
@@ -76,6 +81,12 @@ class Lender:
         """Give the session frames for its next statement: the text of that. Raises errors.Error."""
         statement = Statement(sql)
         _check_does_not_keep(statement, frames)
+        if len(set(map(folded, frames))) < len(frames):
+            raise ProgrammingError(
+                f"SQL cannot tell these variables apart, since it ignores case: {', '.join(frames)}",
+                sqlstate="42710",
+                hint="Give one of them another name by register().",
+            )
         made = folded((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
         has_rows = _DESCRIBES.match(sql) is None and not sql.endswith(NO_ROWS)
         for name, frame in frames.items():

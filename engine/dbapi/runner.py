@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any
 
 from ..errors import (
@@ -22,7 +22,7 @@ from ..results.result import Result
 from ..results.row_source import BATCH_ROWS
 from ..sql.classify import StatementKind, classify
 from ..sql.split import several_statements
-from ..types import Parameters
+from ..types import Parameters, quote_identifier
 from .lending import NO_ROWS, Frames, Lender, no_frame
 from .sessions import AnySession
 from .variables import is_frame, is_relation
@@ -48,7 +48,7 @@ Message = tuple[type[Warning], Warning]
 Inline = Callable[[str, Parameters, dict[str, Any]], tuple[str, Parameters, dict[str, Any]]]
 """Writes the relations that a statement names into it: its text, its parameters, and the frames that it reads then."""
 
-_FILLING = "rows_to_insert"
+_FILLING = "frame of the caller"
 
 
 class Runner:
@@ -95,7 +95,10 @@ class Runner:
         if not (is_frame(frame) or is_relation(frame)):
             raise no_frame(frame)
         return self.run(
-            f"{head} FROM {_FILLING}{'' if has_rows else NO_ROWS}", None, [], {_FILLING: frame}
+            f"{head} FROM {quote_identifier(_FILLING)}{'' if has_rows else NO_ROWS}",
+            None,
+            [],
+            {_FILLING: frame},
         ).rowcount
 
     def run(
@@ -157,8 +160,9 @@ class Runner:
                 error.position += offset
             raise
         messages += _messages(self.session)
-        if not result.streaming:
-            self._lender.take_back()  # At once: a copy takes memory.
+        if not result.streaming and self._lender.has_lent:
+            with suppress(Error):  # The statement has succeeded; the next one tries again.
+                self._lender.take_back()  # At once: a copy takes memory.
         return result
 
     def _prepared(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:

@@ -354,7 +354,7 @@ def prepare_export(connection: Connection) -> None:
 
 def is_exporting(connection: Connection) -> bool:
     """Whether the rows that wait on a connection would leave it as the Arrow that DuckDB's client exports."""
-    return connection in _exporting
+    return _exporting.get(connection) is True
 
 
 _EXPORTED = {
@@ -364,8 +364,8 @@ _EXPORTED = {
 }
 """What DuckDB's client has where nothing is set: types that all readers of Arrow know. `open_instance` sets others."""
 
-_exporting: weakref.WeakSet[Connection] = weakref.WeakSet()
-"""The connections on which `_EXPORTED` holds."""
+_exporting: weakref.WeakKeyDictionary[Connection, bool | None] = weakref.WeakKeyDictionary()
+"""Whether `_EXPORTED` holds on a connection, which at first it does not. None: in part, after a cancel."""
 
 
 def _export(connection: Connection, *, exported: bool) -> None:
@@ -373,14 +373,12 @@ def _export(connection: Connection, *, exported: bool) -> None:
 
     It stays so; a change takes some 0.4 ms. Raises errors.Error.
     """
-    if exported == (connection in _exporting):
+    if _exporting.get(connection, False) is exported:
         return
+    _exporting[connection] = None
     for name, value in _EXPORTED.items():
         execute(connection, f"SET SESSION {name} = {value}" if exported else f"RESET SESSION {name}")
-    if exported:
-        _exporting.add(connection)
-    else:
-        _exporting.discard(connection)
+    _exporting[connection] = exported
 
 
 def guarded(call: Callable[[], _T], sql: str = "") -> _T:

@@ -154,7 +154,7 @@ class LinesConnection(Connection[Message]):
             self._jobs.append(job)
         return job
 
-    def _cancel_jobs(self, identifier: requests.Id, *, interrupts: bool) -> None:
+    def _cancel_jobs(self, identifier: requests.Id, *, interrupts: bool = True) -> None:
         with self._jobs_lock:
             jobs = list(self._jobs)
         for job in jobs if identifier is not None else jobs[:1]:

@@ -207,6 +207,12 @@ def test_a_table_can_be_made_of_the_frame_of_its_name(ours: Connection) -> None:
     assert ours.execute("FROM made").fetchall() == [(2, "x")]
 
 
+def test_variables_that_differ_in_case_alone_are_not_confused(reading: Connection) -> None:
+    arrow = ARROW.slice(1)  # noqa: F841
+    with pytest.raises(ProgrammingError, match="cannot tell these variables apart"):
+        reading.execute("FROM arrow a, ARROW b")
+
+
 def test_a_variable_is_never_changed(reading: Connection) -> None:
     df = ARROW  # noqa: F841
     for statement in ("DELETE FROM df", "INSERT INTO df FROM df", "DROP TABLE df"):

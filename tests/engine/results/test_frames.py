@@ -117,6 +117,12 @@ def test_rows_are_those_of_the_moment_of_the_statement(ours: Connection) -> None
     assert cursor.to_arrow_table().to_pylist() == [{"n": 5000}]
 
 
+def test_a_relation_runs_once_for_its_frame(ours: Connection) -> None:
+    ours.execute("CREATE OR REPLACE SEQUENCE numbers")
+    frame = ours.sql("SELECT nextval('numbers') AS n, INTERVAL 1 DAY AS i FROM range(5000)").df()
+    assert frame["n"].tolist() == list(range(1, 5001))
+
+
 def test_a_row_by_its_key_is_a_frame_each_time(ours: Connection) -> None:
     for key in range(4):
         frame = ours.execute("SELECT id, TIMESTAMP 'infinity' AS t FROM t WHERE id = ?", [key]).df()

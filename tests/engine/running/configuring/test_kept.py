@@ -14,12 +14,14 @@ from tests.engine.gateway.support import rows
     [
         ("PRAGMA wal_autocheckpoint = '1KB'", "checkpoint_threshold"),
         ("SET GLOBAL arrow_lossless_conversion = false", "arrow_lossless_conversion"),
+        ("SET arrow_large_buffer_size = true", "arrow_large_buffer_size"),
         ("SET debug_force_commit_failure = true", "debug_force_commit_failure"),
         ("SET errors_as_json = false", "errors_as_json"),
     ],
 )
 def test_one_without_effect_says_so_and_duckdb_keeps_its_value(session: Session, sql: str, name: str) -> None:
     asked = f"SELECT current_setting('{name}')"
+    shown = rows(session, asked)  # A session's own connection gives the Arrow that DuckDB's client does.
     with session.database.gateway.asking() as connection:
         before = duck.rows(connection, asked)
         session.execute(sql)
@@ -28,7 +30,7 @@ def test_one_without_effect_says_so_and_duckdb_keeps_its_value(session: Session,
     assert notice.message.startswith(f'"{name}" has no effect here: ')
     assert rows(session, asked) != before
     session.execute(f"RESET {name}")
-    assert rows(session, asked) == before
+    assert rows(session, asked) == shown
 
 
 def test_duckdb_is_not_told_to_write_a_checkpoint_when_the_program_ends(session: Session) -> None:
