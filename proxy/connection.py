@@ -217,9 +217,8 @@ class Connection(asyncio.Protocol, Speaking[M]):
     def cancel(self, why: QueryCanceledError | None = None) -> None:
         """Stop the statement that runs or waits for RESUME, if one does. Any thread may call it."""
         self._is_cancelled = True
-        session = self._session
-        if session is not None:
-            session.cancel(why)
+        if self._session is not None:
+            self._session.cancel(why)
 
     def retire(self) -> None:
         """The server stops: end the connection as soon as nothing of the client's is under way. In the event loop."""
@@ -267,8 +266,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         peer = transport.get_extra_info("peername")
         self.is_local = not isinstance(peer, tuple)
         if isinstance(peer, tuple):
-            host = f"[{peer[0]}]" if ":" in str(peer[0]) else peer[0]
-            self.address = f"{host}:{peer[1]}"
+            self.address = str(Address(peer[0], peer[1]))
             keep_alive(transport.get_extra_info("socket"))
         self.is_encrypted = transport.get_extra_info("sslcontext") is not None
         refused = self.server.joined(self)

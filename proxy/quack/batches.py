@@ -17,7 +17,7 @@ from .wire import Chunk
 _AHEAD = 2
 """So many are made while those before them travel."""
 KEPT_BYTES = 256 << 20
-"""As DuckDB's own server, whose clients ask for 256 batches before they acknowledge one."""
+"""As DuckDB's own server. A client acknowledges with the request that it sends for each batch that it has used."""
 
 
 class Batches:
