@@ -23,6 +23,7 @@ from ..errors import (
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
 from ..forking import stays_here
+from ..results.opening import WantsArrow
 from ..results.result import Result
 from ..session import Session
 from ..types import Parameters
@@ -30,7 +31,6 @@ from .calls import Calls
 from .cursor import Cursor, described
 from .exceptions import named
 from .fetching import Fetching
-from .functions import Functions
 from .further import Further
 from .relations.outcome import with_rows
 from .runner import Message, Runner
@@ -74,7 +74,6 @@ class Connection(Further, Fetching):
         """What `connect` was told, for duplicates."""
         # Weakly, so that a connection which nobody holds gives up its database at once.
         self._runner.inline = partial(Connection._inline, proxy(self))
-        self._functions = Functions(self._runner.session)
         self._calls = Calls(self._runner.lock)
         self._last: Result | None = None
         """What `execute` or `executemany` gave, until the next statement."""
@@ -233,7 +232,7 @@ class Connection(Further, Fetching):
             self._closed = True
             self._last = None
             self._runner.session.close()
-            self._functions.close()
+            self._runner.functions.close()
             if self._owns:
                 self._database.close()
 
@@ -285,13 +284,13 @@ class Connection(Further, Fetching):
         parameters: Parameters,
         messages: list[Message],
         frames: Mapping[str, object] | None = None,
-        as_arrow: bool = False,
+        arrow: WantsArrow | None = None,
     ) -> Result:
         """As `Runner.run`, for its cursors and relations."""
         self._check_open()
         with self._calls:
             self._last = None  # Else the session would put rows aside that nobody wants.
-            result = self._runner.run(sql, parameters, messages, frames, as_arrow)
+            result = self._runner.run(sql, parameters, messages, frames, arrow)
             if result.streaming and isinstance(self._database, Share):
                 _SHARES_OF_RESULTS[result] = self._database
             return result

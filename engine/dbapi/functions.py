@@ -1,8 +1,10 @@
 """Functions of the calling program in SQL, for a database in this process.
 
-DuckDB gets the function by a name that nobody writes, and the session a temporary macro that calls it. So the engine
-treats it as any temporary macro: only this session knows it, no table can depend on it, and logs get the rows
-that it made, never its call.
+DuckDB gets the function by a random name, and the session a temporary macro that calls it. So the engine treats it as
+any temporary macro: no table can depend on it, and logs get the rows that it made, never its call.
+Promises: only this session knows it by its name, no lasting view or macro calls it so, and a query that calls one with
+side effects runs once. It is not kept from other sessions: DuckDB has functions for a whole instance, so they find the
+random name in `duckdb_functions()`, and can call that.
 """
 
 from __future__ import annotations
@@ -10,11 +12,18 @@ from __future__ import annotations
 import inspect
 import secrets
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from ..errors import NotSupportedError
+from ..results.result import Result
 from ..session import Session
+from ..sql.classify import StatementKind
+from ..sql.lexer import significant
 from ..sql.names import folded
+from ..sql.references import Sort, references
+from ..sql.statement import Statement
+from ..sql.target import name_of_target
 from ..storage import duck
 from ..types import quote_identifier
 from .exceptions import InvalidInputException
@@ -26,8 +35,10 @@ class Functions:
 
     def __init__(self, session: AnySession) -> None:
         self._session = session
-        self._owners: dict[str, duck.Connection] = {}
+        self.owners: dict[str, duck.Connection] = {}
         """By its folded name: DuckDB has a function as long as the connection by which it was made is open."""
+        self.with_effects: set[str] = set()
+        """The folded names of those with side effects, and of what was ever defined or prepared over one."""
 
     def create(
         self,
@@ -55,22 +66,52 @@ class Functions:
             owner.close()
             raise
         self._forget(name)  # One whose macro a ROLLBACK has taken away.
-        self._owners[folded(name)] = owner
+        self.owners[folded(name)] = owner
+        if options.get("side_effects"):
+            self.with_effects.add(folded(name))
+
+    def check_not_kept(self, sql: str) -> None:
+        """Refuse a lasting definition that calls one."""
+        statement = Statement(sql)
+        if statement.kind is not StatementKind.CREATE_DEFINITION or statement.is_temporary:
+            return
+        for called in references(significant(sql)).names:
+            name = called.name[-1]
+            if called.sort is Sort.FUNCTION and folded(name) in self.owners:
+                raise NotSupportedError(
+                    f'"{name}" is a function of this program, and would not be there when this definition is used',
+                    hint="Write CREATE TEMP VIEW or CREATE TEMP MACRO, or keep its values by CREATE TABLE … AS.",
+                )
+
+    def run_once(self, sql: str, result: Result) -> None:
+        """Keep a statement that may have called one with side effects from being run again for Arrow."""
+        lexemes = significant(sql)
+        if self.with_effects.isdisjoint(folded(lexeme.identifier) for lexeme in lexemes):
+            return
+        if lexemes[0].upper == "PREPARE":
+            self.with_effects.add(folded(lexemes[1].identifier))
+        elif Statement(sql).kind is StatementKind.CREATE_DEFINITION:
+            self.with_effects.update(map(folded, (name_of_target(sql) or ())[-1:]))
+        result.again, source = None, result.source
+        if isinstance(source, duck.Connection) and duck.is_exporting(source):
+            from ..results.arrow import waiting_rows  # Late: it needs Arrow.
+
+            result.held_arrow = partial(waiting_rows, source, result.columns, sql)
 
     def remove(self, name: str) -> None:
         """Undo that."""
-        if folded(name) not in self._owners:
+        if folded(name) not in self.owners:
             raise InvalidInputException(f'create_function() has made no function "{name}"')
         self._session.execute(f"DROP MACRO IF EXISTS temp.main.{quote_identifier(name)}")
         self._forget(name)
 
     def close(self) -> None:
         """Let go of them all, when the session has ended."""
-        for name in list(self._owners):
+        for name in list(self.owners):
             self._forget(name)
 
     def _forget(self, name: str) -> None:
-        if (owner := self._owners.pop(folded(name), None)) is not None:
+        if (owner := self.owners.pop(folded(name), None)) is not None:
             owner.close()
 
 

@@ -77,13 +77,15 @@ class Further(Sources):
     ) -> Connection:
         """Have this connection's SQL call a function of Python. The arguments are DuckDB's. Not with a server."""
         with self._self._between_statements():
-            self._self._functions.create(name, function, parameters, {"return_type": return_type, **options})
+            self._self._runner.functions.create(
+                name, function, parameters, {"return_type": return_type, **options}
+            )
         return self._self
 
     def remove_function(self, name: str) -> Connection:
         """Forget what `create_function` was given by this name."""
         with self._self._between_statements():
-            self._self._functions.remove(name)
+            self._self._runner.functions.remove(name)
         return self._self
 
     def sqltype(self, type_str: str) -> DuckDBPyType:

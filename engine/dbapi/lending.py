@@ -29,6 +29,7 @@ from ..storage.converting import converter
 from ..storage.rows import HANDED_IN
 from ..types import Column, quote_identifier
 from . import variables
+from .registered import Registered, Relations
 from .sessions import AnySession
 
 Frames = Mapping[str, Any]
@@ -36,6 +37,10 @@ Frames = Mapping[str, Any]
 
 NO_ROWS = " WITH NO DATA"
 _DESCRIBES = re.compile(r"(?i)\s*describe\b")
+_NAMED = """
+SELECT 1 FROM information_schema.tables WHERE lower(table_name) = lower(?)
+AND (table_catalog = 'temp' OR (table_catalog = current_database() AND table_schema = current_schema()))
+"""
 _AS_TEXTS = re.compile(
     r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|\b(?:BIT|BIGNUM|TIME WITH TIME ZONE|VARIANT|GEOMETRY)(?=[\[,)]|$)"""
 )
@@ -47,24 +52,19 @@ class Lender:
 
     def __init__(self, session: AnySession) -> None:
         self._session = session
-        self._lent: dict[str, bool] = {}
+        self.lent: dict[str, bool] = {}
         """What the last statement was given, by its name: whether as a copy."""
         self._registered: dict[str, bool] = {}
         """The same for those that stay, by their folded names."""
-        self._relations: dict[str, Any] = {}
+        self.relations: Relations = {}
         """Registered relations, which are no tables, but written into the statements that name them."""
         self._behind: dict[str, Frames] = {}
         """By the folded name of a temporary view: what it was defined over."""
 
-    @property
-    def has_lent(self) -> bool:
-        """Whether there is something to take back."""
-        return bool(self._lent)
-
     def capture(self, sql: str) -> dict[str, Any]:
         """What the names in a statement mean that are not the database's. Raises errors.Error."""
         found = variables.named_in(sql)
-        if not (found or self._relations or self._behind):
+        if not (found or self.relations or self._behind):
             return found
         names = variables.sources(sql)
         for name in names:
@@ -72,21 +72,18 @@ class Lender:
             found = {**behind, **variables.callers(behind), **found}
         if found:
             self.take_back()
-            found = {name: found[name] for name in self._session.undefined(list(found))}
+            free = self._session.undefined(list(found))
+            found = {name: found[name] for name in free if folded(name) not in self.relations}
+            _check_differ(found)
         return found | {
-            name: self._relations[folded(name)] for name in names if folded(name) in self._relations
+            name: self.relations[folded(name)].relation for name in names if folded(name) in self.relations
         }
 
     def lend(self, sql: str, frames: Frames) -> str:
         """Give the session frames for its next statement: the text of that. Raises errors.Error."""
         statement = Statement(sql)
         _check_does_not_keep(statement, frames)
-        if len(set(map(folded, frames))) < len(frames):
-            raise ProgrammingError(
-                f"SQL cannot tell these variables apart, since it ignores case: {', '.join(frames)}",
-                sqlstate="42710",
-                hint="Give one of them another name by register().",
-            )
+        _check_differ(frames)
         made = folded((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
         has_rows = _DESCRIBES.match(sql) is None and not sql.endswith(NO_ROWS)
         for name, frame in frames.items():
@@ -94,7 +91,7 @@ class Lender:
             if folded(name) == made:
                 place = f"{name} of the caller"
                 sql = _reading_as(statement, name, place)
-            self._lent[place] = self._is_copied(frame)
+            self.lent[place] = self._is_copied(frame)
             self._place(place, frame, has_rows=has_rows)
         if made is not None and statement.object_kind == "VIEW":
             self._behind[made] = frames
@@ -102,10 +99,10 @@ class Lender:
 
     def take_back(self) -> None:
         """Take away what the last statement was given, unless a failed transaction has to end first."""
-        while self._lent and self._session.transaction_state != "failed":
-            name, is_copy = next(iter(self._lent.items()))
+        while self.lent and self._session.transaction_state != "failed":
+            name, is_copy = next(iter(self.lent.items()))
             self._remove(name, is_copy=is_copy)
-            del self._lent[name]
+            del self.lent[name]
 
     def register(self, name: str, frame: object) -> None:
         """Have a name mean a frame or a relation from now on. Raises errors.Error."""
@@ -113,15 +110,29 @@ class Lender:
             raise no_frame(frame)
         self.unregister(name)
         if variables.is_relation(frame):
-            self._relations[folded(name)] = frame
+            self.relations[folded(name)] = Registered(frame, is_view=False)
         else:
             self._place(name, frame)
             self._registered[folded(name)] = self._is_copied(frame)
 
+    def create_view(self, name: str, relation: object, *, replace: bool) -> None:
+        """As `register`, but it hides nothing that the database has. Raises errors.Error."""
+        self.take_back()
+        is_registered = folded(name) in self.relations or folded(name) in self._registered
+        is_taken = not replace if is_registered else bool(self._session.execute(_NAMED, [name]).fetchall())
+        if is_taken:
+            raise ProgrammingError(
+                f'a table or view "{name}" already exists',
+                sqlstate="42P07",
+                hint="Drop it first: a view over a frame is its connection's alone, and replaces only its like.",
+            )
+        self.unregister(name)
+        self.relations[folded(name)] = Registered(relation, is_view=True)
+
     def unregister(self, name: str) -> None:
         """Have a name mean what it did before it was registered, if it was. Raises errors.Error."""
         self.take_back()
-        self._relations.pop(folded(name), None)
+        self.relations.pop(folded(name), None)
         if folded(name) in self._registered:
             self._remove(name, is_copy=self._registered[folded(name)])
             del self._registered[folded(name)]
@@ -150,6 +161,16 @@ def no_frame(value: object) -> ProgrammingError:
         sqlstate="22023",
         hint="Give a DataFrame of pandas or polars, something of Arrow, arrays of NumPy, or a relation.",
     )
+
+
+def _check_differ(frames: Frames) -> None:
+    names = list(map(folded, frames))
+    if alike := [name for name in frames if names.count(folded(name)) > 1]:
+        raise ProgrammingError(
+            f"SQL cannot tell these variables apart, since it ignores case: {', '.join(alike)}",
+            sqlstate="42710",
+            hint="Give one of them another name by register().",
+        )
 
 
 def _check_does_not_keep(statement: Statement, frames: Frames) -> None:

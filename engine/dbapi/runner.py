@@ -13,17 +13,21 @@ from typing import Any
 
 from ..errors import (
     Error,
+    Notice,
     ProgrammingError,
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
 from ..many_rows import run_many
-from ..results.opening import always
+from ..results.opening import WantsArrow
 from ..results.result import Result
 from ..results.row_source import BATCH_ROWS
 from ..sql.classify import StatementKind, classify
 from ..sql.split import several_statements
+from ..sql.statement import Statement
 from ..types import Parameters, quote_identifier
+from .functions import Functions
 from .lending import NO_ROWS, Frames, Lender, no_frame
+from .registered import check_targets, ended_by
 from .sessions import AnySession
 from .variables import is_frame, is_relation
 
@@ -62,6 +66,7 @@ class Runner:
         self.begun = False
         """Whether the open transaction was begun by itself, and has changed nothing so far."""
         self.inline: Inline | None = None
+        self.functions = Functions(session)
         self._lender = Lender(session)
 
     def transact(self, sql: str, messages: list[Message]) -> None:
@@ -69,7 +74,7 @@ class Runner:
         messages.clear()
         self._lender.take_back()
         self.session.execute(sql)
-        messages += _messages(self.session)
+        messages += _messages(self.session.take_notices())
 
     def capture(self, sql: str) -> dict[str, Any]:
         """The caller's frames and relations that a statement names, and registered relations. Raises errors.Error."""
@@ -80,6 +85,11 @@ class Runner:
         """Have a name mean a frame or a relation in all statements from now on. Raises errors.Error."""
         with self.lock:
             self._lender.register(_checked(name), frame)
+
+    def create_view(self, name: str, relation: object, *, replace: bool) -> None:
+        """As `register`, for a name that no table or view has. Raises errors.Error."""
+        with self.lock:
+            self._lender.create_view(name, relation, replace=replace)
 
     def unregister(self, name: str) -> None:
         """Undo that, if it was done. Raises errors.Error."""
@@ -107,11 +117,11 @@ class Runner:
         parameters: Parameters,
         messages: list[Message],
         frames: Frames | None = None,
-        arrow: bool = False,
+        arrow: WantsArrow | None = None,
     ) -> Result:
         """Run the statements of a text: the result of the last query. What they tell is added to `messages`.
 
-        frames: what its names mean, in place of the caller's variables. arrow: all rows will be taken as Arrow.
+        frames: what its names mean, in place of the caller's variables. arrow: as the session takes it.
         """
         sql, parameters = _checked(sql), _given(parameters)
         with self.lock:
@@ -139,7 +149,7 @@ class Runner:
         with self.lock:
             query, parameters = self._prepared(_checked(query), _given(parameters), None)
             result = self.session.execute(around(query), parameters)
-            messages += _messages(self.session)
+            messages += _messages(self.session.take_notices())
             return result
 
     def _run_one(
@@ -149,30 +159,46 @@ class Runner:
         parameters: Parameters,
         messages: list[Message],
         frames: Frames | None,
-        arrow: bool = False,
+        arrow: WantsArrow | None = None,
     ) -> Result:
         """Run a statement, in a transaction if one is due. offset: where it stands in the user's text."""
+        relations = self._lender.relations
         try:
-            sql, parameters = self._prepared(sql, parameters, frames)
-            result = self.session.execute(sql, parameters, arrow=always if arrow else None)
+            ended = ended_by(Statement(sql), relations) if relations else None
+            if ended is not None and Statement(sql).kind is StatementKind.DROP:
+                result = Result((), "DROP VIEW")
+            else:
+                sql, parameters = self._prepared(sql, parameters, frames)
+                result = self.session.execute(sql, parameters, arrow=arrow)
         except Error as error:
             if error.position is not None:
                 error.position += offset
             raise
-        messages += _messages(self.session)
-        if not result.streaming and self._lender.has_lent:
+        if ended is not None:
+            del relations[ended]
+        if self.functions.with_effects:
+            self.functions.run_once(sql, result)
+        if notices := self.session.take_notices():
+            messages += _messages(notices)
+        if self._lender.lent and not result.streaming:
             with suppress(Error):  # The statement has succeeded; the next one tries again.
                 self._lender.take_back()  # At once: a copy takes memory.
         return result
 
     def _prepared(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:
         """Give a statement its transaction and its frames: the text and the parameters with which it runs."""
-        self._lender.take_back()
+        if self._lender.lent:
+            self._lender.take_back()
+        if self._lender.relations:
+            check_targets(Statement(sql), self._lender.relations)
         if frames is None:
             frames = self._lender.capture(sql)
         if frames and self.inline is not None:
             sql, parameters, frames = self.inline(sql, parameters, dict(frames))
-        self._before(sql)
+        if self.functions.owners:
+            self.functions.check_not_kept(sql)
+        if not self.autocommit:
+            self._before(sql)
         return self._lender.lend(sql, frames) if frames else sql, parameters
 
     def run_many(self, sql: str, seq_of_parameters: Iterable[Parameters], messages: list[Message]) -> Result:
@@ -184,13 +210,11 @@ class Runner:
             sql, _ = self._prepared(sql, None, None)
             is_atomic = self.session.in_transaction or classify(sql).kind not in _CHANGES
             count = run_many(self.session, sql, sets, is_atomic=is_atomic)
-            messages += _messages(self.session)
+            messages += _messages(self.session.take_notices())
         return Result((), "", rowcount=count)
 
     def _before(self, sql: str) -> None:
         """Begin the transaction that a statement wants where `autocommit` is off, or end one that it cannot be in."""
-        if self.autocommit:
-            return
         kind = classify(sql).kind
         if not self.session.in_transaction:
             if kind in _READS or kind in _CHANGES:
@@ -210,9 +234,9 @@ def _read_out(result: Result | None) -> None:
                 pass
 
 
-def _messages(session: AnySession) -> list[Message]:
-    """What its statements had to tell."""
-    return [(Warning, Warning(notice)) for notice in session.take_notices()]
+def _messages(notices: list[Notice]) -> list[Message]:
+    """What statements had to tell."""
+    return [(Warning, Warning(notice)) for notice in notices]
 
 
 def _checked(sql: str) -> str:
@@ -226,6 +250,8 @@ def _given(parameters: Parameters) -> Parameters:
     """Parameters as a list or a dict; None if there are none. Raises ProgrammingError (22023) for what is neither."""
     if parameters is None:
         return None
+    if type(parameters) in (list, tuple):  # Asking an abstract class takes much longer.
+        return list(parameters) or None
     if isinstance(parameters, Mapping):
         return dict(parameters) or None
     if isinstance(parameters, Sequence) and not isinstance(parameters, (str, bytes, bytearray)):

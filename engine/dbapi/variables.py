@@ -51,7 +51,7 @@ def named_in(sql: str) -> dict[str, Any]:
 
 
 def callers(names: Iterable[str]) -> dict[str, Any]:
-    """Those of the caller's variables of these names that are frames or relations."""
+    """Those of the caller's variables of these names that are frames or relations. A local hides a global."""
     frame = _caller()
     if frame is None:
         return {}
@@ -59,12 +59,10 @@ def callers(names: Iterable[str]) -> dict[str, Any]:
     for name in names:
         if name not in own and name not in shared:
             continue
-        value = frame.f_locals.get(name) if name in own else None
-        if not _is_source(value):
-            value = shared.get(name)
-            if not _is_source(value):
-                continue
-        found[name] = value
+        scope = frame.f_locals if name in own else shared
+        value = scope[name] if name in scope else shared.get(name)
+        if _is_source(value):
+            found[name] = value
     return found
 
 
@@ -159,7 +157,7 @@ def _local_names(frame: FrameType) -> Collection[str]:
 
 def _caller() -> FrameType | None:
     """The innermost frame that is not duckraft's."""
-    frame = inspect.currentframe()
+    frame: FrameType | None = sys._getframe(2)  # Each frame costs, and the first two are of this module.
     while frame is not None and _is_ours(frame.f_globals.get("__name__")):
         frame = frame.f_back
     return frame

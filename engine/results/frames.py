@@ -79,7 +79,7 @@ def _converted(result: Result, convert: Callable[[_Holder], Any], count: int | N
     table = result.fetch_arrow_table() if count is None else _some(result, count)
     table = _for_duckdb(table, result.columns)
     with converter() as connection:
-        if (zone := _zone(table.schema)) is not None:
+        if (zone := zone_of(table.schema)) is not None:
             duck.execute(connection, f"SET SESSION TimeZone = {quote_string(zone)}")
         relation = duck.guarded(lambda: connection.from_arrow(table))
         typed = duck.cast_columns(relation, _casts(result.columns, relation.types), "")
@@ -117,11 +117,11 @@ def _casts(columns: Sequence[Column], arrived: Sequence[Any]) -> list[str]:
     return ["" if kind == str(other) else kind for kind, other in zip(wanted, arrived, strict=True)]
 
 
-def _zone(fields: Iterable[pa.Field]) -> str | None:
+def zone_of(fields: Iterable[pa.Field]) -> str | None:
     """The time zone of the session, as the first moment that has one tells it."""
     for field in fields:
         kind = field.type
-        zone: str | None = getattr(kind, "tz", None) or _zone(map(kind.field, range(kind.num_fields)))
+        zone: str | None = getattr(kind, "tz", None) or zone_of(map(kind.field, range(kind.num_fields)))
         if zone:
             return zone
     return None

@@ -13,7 +13,8 @@ from contextlib import AbstractContextManager, closing
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from ...errors import Error
+from ...errors import Error, NotSupportedError
+from ...results.opening import always
 from ...results.result import Result
 from ...session import Session
 from ...storage.client_types import DuckDBPyType, sqltype
@@ -166,7 +167,14 @@ class Bound(Fetching):
     def create_view(self, view_name: str, replace: bool = True) -> Any:
         """Make a view of it; returns the relation. One that reads frames is registered: only its connection has it."""
         if self._frames:
-            self._connection.register(view_name, self)
+            *place, name = pieces.qualified(view_name)
+            if place:
+                raise NotSupportedError(
+                    "a view over a frame is its connection's alone, and stands in no schema",
+                    hint=f'Call it "{name}", or keep its rows by create().',
+                )
+            with self._connection._between_statements():
+                self._connection._runner.create_view(name, self, replace=replace)
         else:
             query = with_values(self._query.text, self._parameters)
             sql = f"CREATE {'OR REPLACE ' * replace}VIEW {pieces.quoted(view_name)} AS {query}"
@@ -217,7 +225,8 @@ class Bound(Fetching):
         """Run a statement in which its query stands."""
         connection = self._connection
         connection.messages.clear()
-        return connection._run(sql, self._parameters, connection.messages, self._frames, as_arrow)
+        arrow = always if as_arrow else None
+        return connection._run(sql, self._parameters, connection.messages, self._frames, arrow)
 
     def _all(self, sql: str) -> list[Row]:
         with self._lock:

@@ -10,19 +10,23 @@ import decimal
 import os
 import uuid
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
+from ...errors import Error
 from ...sql.lexer import Kind, significant
+from ...storage import duck
 from ...storage.client_types import Value
+from ...storage.converting import converter
 from ...types import Parameters, quote_string
 from ..exceptions import InvalidInputException
 
 
 def literal(value: Any) -> str:
     """A value as SQL. Raises InvalidInputException for one of a type that SQL has not."""
+    if value is None or type(value).__name__ in ("NaTType", "NAType"):  # Those of pandas.
+        return "NULL"
     match value:
-        case None:
-            return "NULL"
         case bool():
             return "true" if value else "false"
         case int():
@@ -75,6 +79,17 @@ def _decimal(value: decimal.Decimal) -> str:
     return f"CAST('{value:f}' AS DECIMAL({width}, {len(fraction)}))" if width <= 38 else literal(float(value))
 
 
+def _as_bound(value: Any) -> str:
+    """A parameter as SQL. DuckDB is asked what it makes of a list or a dict: that depends on all that is in it."""
+    if isinstance(value, list | tuple | dict):
+        # A server's client takes some values that DuckDB's does not.
+        with converter() as connection, suppress(Error):
+            duck.execute(connection, "SELECT CAST($1 AS VARCHAR), typeof($1)", [value])
+            ((text, kind),) = duck.guarded(connection.fetchall)
+            return f"CAST({literal(text)} AS {kind})"
+    return literal(value)
+
+
 def with_values(text: str, parameters: Parameters) -> str:
     """A text, which was bound with these parameters before, with literals in their places."""
     if not parameters:
@@ -88,6 +103,6 @@ def with_values(text: str, parameters: Parameters) -> str:
         if lexeme.kind is Kind.PARAMETER:
             name = lexeme.text[1:].lower() or str(count + 1)
             count = max(count, int(name)) if name.isdigit() else count
-            parts += [text[end : lexeme.start], f"({literal(values[name])})"]
+            parts += [text[end : lexeme.start], f"({_as_bound(values[name])})"]
             end = lexeme.end
     return "".join([*parts, text[end:]])

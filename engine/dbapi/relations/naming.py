@@ -15,7 +15,7 @@ from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.names import folded
 from ...sql.references import Reference, Sort, references
 from ...sql.target import start_of_target
-from ...types import quote_identifier
+from ...types import quote_identifier, quote_string
 
 _NO_ALIAS = frozenset(
     {
@@ -78,16 +78,21 @@ def written_in(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[str,
         if source is None or at[found.start] == target:
             continue
         _check_unshadowed(found.name[0], source, lexemes)
-        index = at[found.start]
-        before = lexemes[index - 1] if index else None
-        behind = lexemes[index + 1] if index + 1 < len(lexemes) else None
-        start, sql = found.start, source.sql
-        if before is not None and before.upper in _TAKE_A_QUERY:
+        first = last = at[found.start]
+        sql, is_argument = source.sql, found.in_string and source.sql in source.frames
+        if found.in_string and not is_argument:
+            first, last = _call_around(first, lexemes)
+        before = lexemes[first - 1] if first else None
+        behind = lexemes[last + 1] if last + 1 < len(lexemes) else None
+        start = lexemes[first].start
+        if is_argument:
+            sql = quote_string(sql)
+        elif before is not None and before.upper in _TAKE_A_QUERY:
             start, sql = before.start if before.upper == "TABLE" else start, f"(SELECT * FROM {sql})"
         elif not _has_alias(before, behind):
             sql += f" AS {quote_identifier(found.name[0])}"
         parts += [text[end:start], sql]
-        end = found.end
+        end = lexemes[last].end
         frames.update(source.frames)
     return "".join([*parts, text[end:]]), frames
 
@@ -99,6 +104,17 @@ def tables_in(text: str) -> set[str]:
 
 def _tables(lexemes: list[Lexeme]) -> list[Reference]:
     return [one for one in references(lexemes).names if one.sort is Sort.RELATION and len(one.name) == 1]
+
+
+def _call_around(index: int, lexemes: list[Lexeme]) -> tuple[int, int]:
+    """The first and the last lexeme of `query_table('name')`. Refuses any other call that names a relation."""
+    around = [one.upper or one.text for one in lexemes[max(index - 2, 0) : index + 2]]
+    if around[:2] != ["QUERY_TABLE", "("] or around[3:] != [")"]:
+        raise NotSupportedError(
+            f"{lexemes[index].text} is a relation of this program, which this function cannot look up",
+            hint="Name it behind FROM or DESCRIBE.",
+        )
+    return index - 2, index + 1
 
 
 def _has_alias(before: Lexeme | None, behind: Lexeme | None) -> bool:

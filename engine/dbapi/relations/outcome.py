@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from ...results.frames import zone_of
+from ...results.opening import Opening, always
 from ...results.result import Result
-from ...types import Column, Row, quote_identifier
+from ...storage import duck
+from ...storage.converting import converter
+from ...types import Column, Row, quote_identifier, quote_string
 from .literals import literal
+from .naming import frame_source
 from .query import Query, opaque
 from .relation import Relation
 
@@ -27,7 +33,12 @@ def with_rows(result: Result) -> Result:
     return Result([column], result.tag)
 
 
-class Outcome(Relation):
+def outcome(connection: Connection, result: Result, alias: str) -> Relation:
+    """The relation of a result. One that comes as Arrow must have been asked for `exactly`."""
+    return (_OfArrow if result.comes_as_arrow else _OfValues)(connection, result, alias)
+
+
+class _OfValues(Relation):
     """Rows in memory. Taking them asks no database; for a further step they are a list of VALUES."""
 
     def __init__(self, connection: Connection, result: Result, alias: str) -> None:
@@ -47,10 +58,41 @@ class Outcome(Relation):
         return Result(self._kept_columns, "SELECT", rows=self._kept[: query.limit])
 
 
-def _values(columns: Sequence[Column], rows: Sequence[Row]) -> str:
-    items = ", ".join(
+class _OfArrow(Relation):
+    """The same for values that Python may not have. For a further step they are a frame."""
+
+    def __init__(self, connection: Connection, result: Result, alias: str) -> None:
+        table = result.fetch_arrow_table()
+        self._kept_columns = result.columns
+        self._kept = table.rename_columns([f"col{number}" for number in range(table.num_columns)])
+        source = frame_source(self._kept)
+        query = opaque(f"SELECT {_items(result.columns)} FROM {source.sql}", alias)
+        super().__init__(connection, query, alias, "MATERIALIZED_RELATION", None, source.frames)
+
+    def __len__(self) -> int:
+        return len(self._kept)
+
+    def _described(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
+        return self._kept_columns
+
+    def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
+        with ExitStack() as stack:
+            connection = stack.enter_context(converter())
+            if (zone := zone_of(self._kept.schema)) is not None:
+                duck.execute(connection, f"SET SESSION TimeZone = {quote_string(zone)}")
+            duck.guarded(lambda: connection.register(frame_source(self._kept).sql, self._kept))
+            opening = Opening(connection, query.text, wants_arrow=always if as_arrow else None)
+            opening.run()
+            return opening.result(on_close=stack.pop_all().close)
+
+
+def _items(columns: Sequence[Column]) -> str:
+    return ", ".join(
         f"CAST(col{number} AS {column.type}) AS {quote_identifier(column.name)}"
         for number, column in enumerate(columns)
     )
+
+
+def _values(columns: Sequence[Column], rows: Sequence[Row]) -> str:
     listed = ", ".join(f"({', '.join(map(literal, row))})" for row in rows or [(None,) * len(columns)])
-    return f"SELECT {items} FROM (VALUES {listed}){'' if rows else ' LIMIT 0'}"
+    return f"SELECT {_items(columns)} FROM (VALUES {listed}){'' if rows else ' LIMIT 0'}"

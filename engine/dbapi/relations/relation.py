@@ -34,6 +34,8 @@ _NUMBERS = frozenset(
 )
 _STATISTICS = ("count", "mean", "stddev", "min", "max", "median")
 _OF_NUMBERS_ONLY = frozenset({"mean", "stddev", "median"})
+_VIRTUAL_COLUMNS = frozenset({"rowid", "filename", "file_index", "file_row_number"})
+"""Those that a table or a file has beside what DESCRIBE tells."""
 _unnamed = itertools.count(1)
 
 
@@ -296,8 +298,8 @@ class Relation(Bound, Shortcuts):
         shown = set(map(folded, self.columns))
         if len(shown) < len(self._columns) or pieces.counts_on_columns(piece) or self._parameters:
             return False
-        hidden = {folded(column.name) for column in self._described(self._query.of_source())} - shown
-        return not pieces.mentioned(piece) & {*hidden, folded(self.alias)}
+        hidden = {folded(column.name) for column in self._described(self._query.of_source())}
+        return not pieces.mentioned(piece) & {*(hidden | _VIRTUAL_COLUMNS) - shown, folded(self.alias)}
 
     def _as_table(self) -> str:
         return self._query.as_table(self.alias)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
+from ...results.opening import WantsArrow, exactly
 from ...results.result import Result
 from ...sql.classify import StatementKind, classify
 from ...sql.lexer import significant
@@ -19,7 +20,7 @@ from .bound import Bound
 from .expressions import Expression, operand
 from .literals import literal
 from .naming import Source, frame_source, tables_in, written_in
-from .outcome import Outcome, with_rows
+from .outcome import outcome, with_rows
 from .query import Query, opaque, read_query
 from .relation import Relation, new_alias
 
@@ -119,7 +120,7 @@ class Sources:
             raise ParserException(f"a statement is a str, not {type(text).__name__}")
         statements = split_script(text).all_statements()
         if not statements:
-            return Outcome(connection, self._run_now(text, parameters, {}), alias)
+            return outcome(connection, self._run_now(text, parameters, {}), alias)
         last = statements[-1]
         lexemes = significant(last.text)
         connection.messages.clear()
@@ -128,7 +129,11 @@ class Sources:
                 self._run_now(text[: last.start], None, named).fetchall()
             text = " " * last.start + last.text[: lexemes[-1].end]  # So that an error's position is right.
             if classify(text).kind is not StatementKind.QUERY or lexemes[0].upper in _RUN_AT_ONCE:
-                return Outcome(connection, self._run_now(text, parameters, named), alias)
+                has_data = lexemes[0].upper in ("CALL", "EXECUTE") or any(
+                    one.upper == "RETURNING" for one in lexemes
+                )
+                result = self._run_now(text, parameters, named, exactly if has_data else None)
+                return outcome(connection, result, alias)
             text, frames = self._written_in(text, {**connection._runner.capture(text), **named})
             # A copy, as the relation may run long after the caller has changed the list.
             kept = parameters.copy() if isinstance(parameters, (list, dict)) else parameters
@@ -137,10 +142,12 @@ class Sources:
             relation._query = read_query(text.lstrip(), alias)
         return relation
 
-    def _run_now(self, text: str, parameters: Parameters, named: Mapping[str, object]) -> Result:
+    def _run_now(
+        self, text: str, parameters: Parameters, named: Mapping[str, object], arrow: WantsArrow | None = None
+    ) -> Result:
         connection = self._self
         frames = {**connection._runner.capture(text), **named} if named else None
-        return with_rows(connection._run(text, parameters, connection.messages, frames))
+        return with_rows(connection._run(text, parameters, connection.messages, frames, arrow))
 
     def _written_in(self, text: str, objects: Mapping[str, object]) -> tuple[str, dict[str, object]]:
         """As `naming.written_in`. Frames that the text does not name, as those behind a view, keep their names."""

@@ -61,3 +61,38 @@ def test_a_server_has_none() -> None:
         pytest.raises(duckraft.NotSupportedError, match="a server cannot call"),
     ):
         connection.create_function("twice", twice)
+
+
+def test_no_lasting_definition_calls_it() -> None:
+    with duckraft.connect() as connection:
+        connection.create_function("twice", twice)
+        for definition in (
+            "VIEW v AS SELECT twice(1)",
+            "MACRO m(n) AS n.twice()",
+            "MACRO r() AS TABLE SELECT twice(1)",
+        ):
+            with pytest.raises(duckraft.NotSupportedError, match="a function of this program"):
+                connection.execute(f"CREATE {definition}")
+            connection.execute(f"CREATE TEMP {definition}")
+        with pytest.raises(duckraft.NotSupportedError, match="a function of this program"):
+            connection.sql("SELECT twice(1)").create_view("w")
+        assert connection.execute("SELECT m(2), * FROM v").fetchall() == [(4, 2)]
+
+
+@pytest.mark.parametrize("sql", ["SELECT noted(a), INTERVAL '1 month' FROM t", "FROM v", "EXECUTE p"])
+def test_one_with_side_effects_is_called_once_for_a_row(sql: str) -> None:
+    calls: list[int] = []
+
+    def noted(number: int) -> int:
+        calls.append(number)
+        return number
+
+    with duckraft.connect(shards=2) as connection:
+        connection.create_function("noted", noted, side_effects=True)
+        connection.execute("CREATE TABLE t AS SELECT range AS a FROM range(5000)")
+        connection.execute(
+            "CREATE TEMP VIEW v AS SELECT noted(a), INTERVAL '1 month' FROM t; PREPARE p AS FROM v"
+        )
+        table = connection.execute(sql).to_arrow_reader().read_all()
+        assert sorted(calls) == sorted(table.column(0).to_pylist()) == list(range(5000))
+        assert table.column(1)[0].as_py().months == 1

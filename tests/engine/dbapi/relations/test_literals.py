@@ -8,6 +8,7 @@ import uuid
 from typing import Any
 
 import numpy as np
+import pandas as pd
 import pytest
 
 from duckraft.engine.dbapi.relations.literals import literal, with_values
@@ -44,3 +45,28 @@ def test_parameters_are_replaced_where_they_are_parameters() -> None:
     assert with_values("SELECT ?, '?', ? -- ?", [1, "?"]) == "SELECT (1), '?', ('?') -- ?"
     assert with_values("SELECT $2, $1, $2", (1, 2)) == "SELECT (2), (1), (2)"
     assert with_values("SELECT $Name", {"name": None}) == "SELECT (NULL)"
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        *(
+            pd.NaT,
+            pd.NA,
+            pd.Timestamp("2030-01-02 03:04:05.123456789"),
+            (1, "a"),
+            [],
+            {},
+            [None],
+            [pd.NA, 0.1],
+        ),
+        *({"key": ["a"], "value": [2]}, {"key": ["a"], "value": [2, 3]}, {"a'": [b"\0'\\"], "b c": None}),
+        ["", " x ", "NULL", None, "it's, [\\] \"\0"],
+        [datetime.datetime(2030, 1, 2, tzinfo=datetime.UTC)],
+        {1: datetime.timedelta(days=-1, microseconds=5)},
+    ],
+    ids=repr,
+)
+def test_a_parameter_that_is_written_in_stays_what_it_was(plain: Any, value: Any) -> None:
+    sql = "SELECT $1, typeof($1)"
+    assert plain.execute(with_values(sql, [value])).fetchall() == plain.execute(sql, [value]).fetchall()

@@ -70,3 +70,37 @@ def test_what_is_made_or_changed_is_never_a_relation(con: Connection) -> None:
     assert (kept.fetchall(), con.sql("FROM kept").fetchall()) == ([(3,)], [(4,)])
     with pytest.raises(duckraft.CatalogException):
         con.table("kept").query("alike", "DELETE FROM alike")
+
+
+def test_variables_that_differ_in_case_alone_are_refused(con: Connection) -> None:
+    one, ONE, oNe = con.sql("SELECT 1"), con.sql("SELECT 2"), pd.DataFrame({"n": [3]})  # noqa: F841, N806
+    for run in (con.sql, con.execute):
+        for other in ("ONE", "oNe"):
+            with pytest.raises(duckraft.ProgrammingError, match="cannot tell these variables apart"):
+                run(f"FROM one UNION ALL FROM {other}")
+
+
+SHARED = pd.DataFrame({"n": [6]})
+
+
+def test_a_local_hides_a_global_whatever_it_holds(con: Connection) -> None:
+    def read(SHARED: object) -> object:  # noqa: N803
+        return con.execute("FROM SHARED").fetchall()
+
+    assert con.execute("FROM SHARED").fetchall() == [(6,)]
+    with pytest.raises(duckraft.CatalogException):
+        read(None)
+
+
+def test_a_name_may_be_the_argument_of_query_table(con: Connection) -> None:
+    few, frame = con.sql("SELECT 1 AS n"), pd.DataFrame({"n": [1]})  # noqa: F841
+    for run in (con.sql, con.execute):
+        assert run("SELECT x.n FROM query_table('few') x, query_table('frame')").fetchall() == [(1,)]
+        assert run("FROM query_table('few') WHERE n = 1").fetchall() == [(1,)]
+        with pytest.raises(duckraft.NotSupportedError, match="cannot look up"):
+            run("FROM pragma_table_info('few')")
+
+
+def test_a_projection_hides_the_rowid(con: Connection) -> None:
+    with pytest.raises(duckraft.BinderException, match="rowid"):
+        con.table("t").project("k").filter("rowid = 0")

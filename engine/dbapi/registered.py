@@ -1,0 +1,97 @@
+"""Relations that a connection knows by a name: those of `register`, and views of relations over frames.
+
+The session knows nothing of them, since they are written into the statements that read them. Promises: no statement
+changes a table that one of them hides, and DROP VIEW ends one.
+Leaves to others: writing them in (`relations/naming.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from ..errors import ProgrammingError
+from ..sql.classify import StatementKind
+from ..sql.lexer import significant
+from ..sql.names import folded, name_at
+from ..sql.statement import Statement
+from ..sql.target import name_of_target, start_of_target
+
+_VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"})
+_PLACES = ((), ("main",), ("temp",), ("temp", "main"))
+"""With which a name means something temporary, if there is such a thing."""
+_OF_TABLES = frozenset({"TABLE", "VIEW", "COLUMN", "INDEX", "TRIGGER"})
+_DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT"})
+
+
+class Registered(NamedTuple):
+    """is_view: it was made by `create_view`, and so stands for a lasting view, not for a temporary one."""
+
+    relation: object
+    is_view: bool
+
+
+Relations = dict[str, Registered]
+"""By their folded names."""
+
+
+def ended_by(statement: Statement, relations: Relations) -> str | None:
+    """The name of the one that a statement drops, or replaces by a view. Raises errors.Error."""
+    if statement.object_kind != "VIEW":
+        return None
+    names = list(_targets(statement))
+    name = _meant(names[0], relations) if len(names) == 1 else None
+    if name is None:
+        return None
+    is_replaced = statement.or_replace and (statement.is_temporary or relations[name].is_view)
+    return name if is_replaced or statement.kind is StatementKind.DROP else None
+
+
+def check_targets(statement: Statement, relations: Relations) -> None:
+    """Refuse a statement that would change one, or make something else of its name. Raises errors.Error."""
+    is_made = statement.kind is StatementKind.CREATE_TABLE or (
+        statement.kind is StatementKind.CREATE_DEFINITION and statement.object_kind == "VIEW"
+    )
+    for target in _targets(statement):
+        name = _meant(target, relations)
+        if name is None or (is_made and ended_by(statement, relations)):
+            continue
+        hint = "End it first, by unregister() or by a DROP VIEW of it alone."
+        if not is_made:
+            raise ProgrammingError(
+                f'"{target[-1]}" is a relation of this connection, not a table', sqlstate="42809", hint=hint
+            )
+        if statement.is_temporary or relations[name].is_view:
+            raise ProgrammingError(
+                f'"{target[-1]}" already exists, as a relation of this connection',
+                sqlstate="42P07",
+                hint=hint,
+            )
+
+
+def _meant(name: tuple[str, ...], relations: Relations) -> str | None:
+    *place, last = map(folded, name)
+    return last if last in relations and tuple(place) in _PLACES else None
+
+
+def _targets(statement: Statement) -> Iterator[tuple[str, ...]]:
+    """The tables and views that it changes or defines, also behind EXPLAIN, PREPARE or WITH."""
+    text = statement.text[statement.body_start :]
+    lexemes = significant(text)
+    verb = lexemes[0].upper if lexemes else ""
+    head = {lexeme.upper for lexeme in lexemes[: start_of_target(lexemes)]}
+    if verb in _DEFINING and not head & _OF_TABLES:
+        return
+    starts = [index for index, lexeme in enumerate(lexemes) if lexeme.upper in _VERBS]
+    if verb == "DROP":
+        starts = [] if head & {"INDEX", "TRIGGER"} else [0]
+    elif verb in _DEFINING or Statement(text).kind is StatementKind.COPY_FROM:
+        starts = []
+        yield from filter(None, [name_of_target(text)])
+    for start in starts:
+        at = start_of_target(lexemes, start)
+        while (found := name_at(lexemes, at)) is not None:
+            yield found[0]
+            at = found[1] + 1
+            if at >= len(lexemes) or lexemes[at - 1].text != ",":
+                break
