@@ -166,6 +166,7 @@ class Session:
             result.running, result.execution = running, execution
             if result.tag == "SELECT" and result.runs_again and not result.comes_as_arrow:
                 result.again = partial(self._execute_again, sql, parameters, written)
+                result.query = sql
         if profiling.FORMAT in self.context.kept:
             profiling.watch(self.context, sql, result)
         if result.streaming:

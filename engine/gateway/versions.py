@@ -33,6 +33,12 @@ class ShardVersions:
         """How many changes have ended."""
         return self._total
 
+    @property
+    def is_changing(self) -> bool:
+        """Whether a change of a shard has begun, and not ended."""
+        with self._lock:
+            return any(self._writers.values())
+
     @contextmanager
     def changing(self, numbers: Iterable[int]) -> Iterator[None]:
         """For as long as these shards of the database are written to, commit or rollback included."""

@@ -182,9 +182,14 @@ _ENDS: dict[str, Callable[[Any], bool]] = {
 """Types that are exact but at their ends: whether a value is between these."""
 
 
-def rows_of_values(columns: Sequence[Column], fetch: Callable[[int], list[Row]], size: int) -> ArrowRows:
-    """Arrow of rows that are Python values. fetch: gives up to so many more. Raises errors.Error."""
-    schema = exported_schema(tuple(columns))
+def rows_of_values(
+    columns: Sequence[Column], fetch: Callable[[int], list[Row]], size: int, zone: str = ""
+) -> ArrowRows:
+    """Arrow of rows that are Python values. fetch: gives up to so many more. zone: as in `exported_schema`.
+
+    Raises errors.Error.
+    """
+    schema = exported_schema(tuple(columns), zone)
 
     def batches() -> Iterator[pa.RecordBatch]:
         while rows := fetch(size):

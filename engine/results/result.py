@@ -73,8 +73,10 @@ class Result:
         """Called when all rows have left the connection on which they waited, before that runs anything else."""
         self.again: Callable[[Sequence[str]], Result] | None = None
         """Runs the query once more, of which no row was read, for Arrow. Takes what `arrow_types` has."""
+        self.query = ""
+        """What `again` runs: in DuckDB's SQL, with its names resolved."""
         self.held_arrow: Callable[[], ArrowRows | None] | None = None
-        """Gives the rows that are left as Arrow, if a server holds them and can still send them so."""
+        """Gives all rows as Arrow, if none was read, their values will not do, and their server can send them so."""
         self.arrow_types: Sequence[str] = ()
         """The DuckDB types as which its columns come if it is run once more, as a `WantsArrow` tells them."""
         self.runs_again = True

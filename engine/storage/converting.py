@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING
 
-from ..types import Column, quote_identifier
+from ..types import Column, quote_identifier, quote_string
 from . import duck
 
 if TYPE_CHECKING:
@@ -32,10 +32,12 @@ def _instance(process: int) -> duck.Connection:  # noqa: ARG001  (a forked child
 
 
 @lru_cache(maxsize=256)
-def exported_schema(columns: tuple[Column, ...]) -> pa.Schema:
-    """The Arrow schema that DuckDB's client exports for columns. Raises errors.Error."""
+def exported_schema(columns: tuple[Column, ...], zone: str = "") -> pa.Schema:
+    """The Arrow schema that DuckDB's client exports for columns. zone: if not this process's. Raises errors.Error."""
     nulls = ", ".join(f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in columns)
     with converter() as connection:
+        if zone:
+            duck.execute(connection, f"SET SESSION TimeZone = {quote_string(zone)}")
         relation = duck.relation(connection, f"SELECT {nulls}", None)
         with duck.open_export(connection, relation, 1) as reader:
             return reader.schema

@@ -1,6 +1,6 @@
 """The rows of one statement, as they come from a server: as values, or as Arrow.
 
-Rows that the server holds are asked for when somebody wants them, and in the form that is wanted.
+Values come unasked, but for the rest of a long result. Arrow is asked for where these will not do.
 """
 
 from __future__ import annotations
@@ -9,10 +9,11 @@ import json
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.errors import Error, InterfaceError
+from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
+from duckraft.engine.results.row_source import ARROW_BATCH_ROWS
 from duckraft.engine.types import Column, Row
 
-from ..lines.requests import MAX_ROWS_PER_LINE, PLAIN
+from ..lines.requests import AHEAD_ROWS, MAX_ROWS_PER_LINE, PLAIN
 from ..lines.rows import row_decoder
 
 if TYPE_CHECKING:
@@ -30,15 +31,20 @@ class LineRows:
 
     def __init__(self, session: RemoteSession, columns: tuple[Column, ...]) -> None:
         self._session = session
+        self._id = session._running
+        self._columns = columns
         self._decoder = row_decoder(columns)
         self._ready: list[Row] = []
         self._next = 0
         self._is_over = False
         self._is_held = False
         """Whether the server waits to be asked for the rest."""
+        self._is_begun = False
+        """Whether rows were asked for."""
 
     def fetchmany(self, size: int) -> list[Row]:
         """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
+        self._is_begun = True
         while self._next >= len(self._ready):
             if self._is_over:
                 return []
@@ -71,12 +77,38 @@ class LineRows:
         return ArrowRows(read_schema(schema), batches(), self.abandon, waits=True)
 
     def held_arrow(self) -> ArrowRows | None:
-        """The rows that are left as Arrow, if the server holds all of them. Raises errors.Error."""
-        if not (self._is_over or self._is_held or self._next < len(self._ready)):
-            self._load()
-        if not self._is_held or self._next < len(self._ready):
+        """All rows as Arrow; None if it is to be made of what `fetchmany` gives. Raises errors.Error.
+
+        For a header that has `again`, before the session's next request.
+        """
+        from duckraft.engine.results.arrow import are_exact, rows_of_values  # Late: it needs Arrow.
+
+        session = self._session
+        if self._is_begun:
             return None
-        return self.arrow(self._fetch({"arrow": PLAIN})["schema"])
+        while not (self._is_over or self._is_held):
+            if len(self._ready) > AHEAD_ROWS:
+                return None  # The server sends all of them.
+            self._load()
+        has_all = self._is_over
+        if has_all:
+            if session._cancelled == self._id or are_exact(self._columns, self._ready):
+                return None
+            self._is_over = False
+            session._resume(self._id, self)
+        try:
+            header = self._fetch({"arrow": PLAIN, "rows_per_line": MAX_ROWS_PER_LINE})
+        except Error:
+            if not (has_all and session.closed):
+                raise
+            self._is_over = True  # The rows have outlived their server.
+            return None
+        if "zone" in header:
+            return rows_of_values(self._columns, self.fetchmany, ARROW_BATCH_ROWS, header["zone"])
+        if "schema" not in header:
+            return None
+        self._ready = []
+        return self.arrow(header["schema"])
 
     def abandon(self) -> None:
         """Nobody wants the rest. It may be called when garbage is collected, so it waits for nothing."""
@@ -104,19 +136,22 @@ class LineRows:
             self._fetch({"rows_per_line": MAX_ROWS_PER_LINE})
         line = self._line(skips_rows=skips_rows)
         if not isinstance(line, dict):
-            self._ready, self._next = self._decoder.rows(line), 0
+            self._ready, self._next = self._ready[self._next :] + self._decoder.rows(line), 0
         elif isinstance(line.get("end"), dict) and line["end"].get("held"):
             self._is_held = True
             session.transaction_state = str(line["end"]["transaction"])
         elif "columns" not in line:  # Else that of a fetch whose caller was interrupted.
             self._is_over = True
             session._ended(line)
+        elif "schema" in line and not skips_rows:
+            self.drain()
+            raise QueryCanceledError("canceling statement due to user request")
 
     def _fetch(self, wishes: dict[str, Any]) -> Any:
         """Ask for the rows that are held: the header that comes before them."""
         self._check_is_current()
         self._is_held = False
-        request = {"fetch": True, "id": self._session._running, **wishes}
+        request = {"fetch": True, "id": self._id, **wishes}
         self._session._send(json.dumps(request).encode() + b"\n")
         return self._line()
 

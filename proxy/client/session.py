@@ -108,8 +108,7 @@ class RemoteSession:
             self._send(line)
             if self._cancelled == identifier:
                 self._send(_cancel_line(identifier))  # The first one may have overtaken the statement.
-            reply = self._reply()
-            result = self._result(reply)
+            return self._result(self._reply())
         except Error:
             self._running = None
             raise
@@ -117,9 +116,6 @@ class RemoteSession:
             self._unread = identifier  # Ctrl-C: the answer is still to come.
             self._abandon()
             raise
-        if reply.get("again"):
-            result.again = lambda _: self.execute(sql, parameters, arrow=always)
-        return result
 
     def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
         """What a request says of how its rows are to come."""
@@ -291,8 +287,12 @@ class RemoteSession:
             plan=reply.get("plan"),
             on_close=source.abandon,
         )
-        result.held_arrow = None if reply.get("again") else source.held_arrow
+        result.held_arrow = source.held_arrow if reply.get("again") else None
         return result
+
+    def _resume(self, identifier: int | None, rows: LineRows) -> None:
+        """The last statement has ended, and its rows are about to be asked for once more."""
+        self._running, self._rows = identifier, rows
 
     def _ended(self, reply: dict[str, Any]) -> int | None:
         """Take note of an end. Returns its count of rows."""

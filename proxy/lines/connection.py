@@ -22,6 +22,7 @@ from duckraft.engine.errors import (
     QueryCanceledError,
 )
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.resolving.repeating import moment_of
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import WantsArrow, always, exactly
 from duckraft.engine.results.result import Result
@@ -35,7 +36,7 @@ from ..connection import Connection, ConnectionLost
 from ..log_ins import came_too_early
 from ..server import RUN_WHILE_PAUSED
 from . import replies, requests
-from .holding import Held, is_quick
+from .holding import AHEAD_BYTES, Held
 from .rows import row_encoder
 from .states import State, after
 
@@ -421,36 +422,40 @@ class LinesConnection(Connection[Message]):
             self.wait_while_paused()
         check_cancelled(job)
         self.listening.statements += 1
+        since = moment_of(self.session.context.gateway) if request.hold and not more else None
         result = self.execute(sql, request)
-        if request.hold and not more and result.streaming and not result.comes_as_arrow:
-            self._hold(request, result, is_quick=is_quick(result, sql))
+        if since is not None and result.again is not None:
+            self._hold(job, Held(request.id, self.session, result, since))
         else:
             self._answer(job, result, more=more)
 
-    def _answer(self, job: Job, result: Result, *, more: bool) -> None:
+    def _answer(self, job: Job, result: Result, *, more: bool, zone: str = "") -> None:
         try:
-            rows = self._send_rows(job, result) if result.columns else _known(result.rowcount)
+            rows = self._send_rows(job, result, zone) if result.columns else _known(result.rowcount)
         finally:
             result.close()
         notices = self.session.take_notices()
         self.send(replies.end(job.request.id, result.tag, rows, self._transaction, more, notices))
 
-    def _hold(self, request: requests.Statements, result: Result, *, is_quick: bool) -> None:
-        """Send the header, and the first rows of a quick query. The others wait for a fetch."""
-        self._held = Held(request.id, result)
-        notices = self.session.take_notices()
-        self.send(
-            replies.header(
-                request.id, result.columns, result.tag, result.rowcount, result.plan, notices, again=is_quick
+    def _hold(self, job: Job, held: Held) -> None:
+        """Answer by values, of which the last may wait, and keep the query for a fetch."""
+        result, notices = held.result, self.session.take_notices()
+        try:
+            self.send(
+                replies.header(
+                    held.id, result.columns, result.tag, result.rowcount, result.plan, notices, again=True
+                )
             )
+            rows = self._send_values(job, result, only_ahead=True)
+            if result.streaming and not held.may_wait():
+                rows += self._send_values(job, result)
+        except BaseException:
+            result.close()
+            raise
+        self._held, notices = held, self.session.take_notices()
+        self.send(
+            replies.end(held.id, result.tag, rows, self._transaction, False, notices, held=result.streaming)
         )
-        rows = result.fetchmany(BATCH_ROWS) if is_quick else []
-        if rows:
-            self.send(row_encoder(result.columns).lines(rows, request.rows_per_line))
-        is_held = result.streaming
-        if not is_held:
-            self._release()
-        self.send(replies.end(request.id, result.tag, len(rows), self._transaction, False, held=is_held))
 
     def _fetch(self, job: Job) -> None:
         held = self._held
@@ -459,8 +464,15 @@ class LinesConnection(Connection[Message]):
                 "canceling statement due to user request",
                 detail="No rows are held for this id: a cancel or the next statement gives them up.",
             )
-        self._held = None
-        self._answer(job, held.result, more=False)
+        try:
+            second = held.as_arrow() if job.request.arrow else None
+            if second is not None:
+                self._answer(job, second, more=False)
+            else:
+                check_cancelled(job)
+                self._answer(job, held.result, more=False, zone=held.zone() if job.request.arrow else "")
+        finally:
+            self._release()
 
     def _release(self) -> None:
         held, self._held = self._held, None
@@ -472,20 +484,29 @@ class LinesConnection(Connection[Message]):
         rows = None if self._sent is None else self._sent.reader()
         return self.session.execute(sql, request.parameters, rows, arrow=wishes_of(request))
 
-    def _send_rows(self, job: Job, result: Result) -> int:
+    def _send_rows(self, job: Job, result: Result, zone: str) -> int:
         request = job.request
-        if result.comes_as_arrow or (isinstance(request, requests.Fetch) and request.arrow):
+        if result.comes_as_arrow:
             return self._send_batches(job, result)
-        encoder = row_encoder(result.columns)
         notices = self.session.take_notices()
         self.send(
-            replies.header(request.id, result.columns, result.tag, result.rowcount, result.plan, notices)
+            replies.header(
+                request.id, result.columns, result.tag, result.rowcount, result.plan, notices, zone=zone
+            )
         )
-        count = 0
+        return self._send_values(job, result)
+
+    def _send_values(self, job: Job, result: Result, *, only_ahead: bool = False) -> int:
+        """Send the rows that are left, or those that go ahead of a fetch. Returns how many."""
+        encoder = row_encoder(result.columns)
+        count = size = 0
         while rows := result.fetchmany(BATCH_ROWS):
             check_cancelled(job)
-            self.send(encoder.lines(rows, request.rows_per_line))
-            count += len(rows)
+            lines = encoder.lines(rows, job.request.rows_per_line)
+            self.send(lines)
+            count, size = count + len(rows), size + len(lines)
+            if only_ahead and (count + BATCH_ROWS > requests.AHEAD_ROWS or size >= AHEAD_BYTES):
+                break
         return count
 
     def _send_batches(self, job: Job, result: Result) -> int:

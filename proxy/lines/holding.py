@@ -1,34 +1,72 @@
-"""Rows that wait at the server until their client knows whether it wants values or Arrow.
+"""A query whose client learns only later whether it wants values or Arrow, as one of DB-API does.
 
-DB-API tells that only after a statement has run, and JSON that is on its way by then is slow and not exact. A row by
-its key must not wait for a second request, though: its values are sent at once, and it may be run again.
+DuckDB must know that before a query starts. So the first rows leave as values at once, which is the end of most
+queries, and only the rest of a long one waits. Arrow takes a second run.
+Promises: that run is used only if it has read what the first one has; else the client gets the values of the first.
+Leaves to others: which queries can be repeated (`engine/resolving/repeating.py`).
 """
 
 from __future__ import annotations
 
-import time
-from dataclasses import dataclass
-
-from duckraft.engine.planner.tier import Tier
+from duckraft.engine.errors import Error
+from duckraft.engine.resolving.repeating import Moment, is_repeatable
 from duckraft.engine.results.result import Result
-from duckraft.engine.sql.literals import selects_literals
+from duckraft.engine.results.row_source import nests_too_deep
+from duckraft.engine.session import Session
+from duckraft.engine.storage import duck
 
 from .requests import Id
 
-_QUICK_S = 0.01
+AHEAD_BYTES = 1 << 20
+"""The rest waits once so much was sent, or `requests.AHEAD_ROWS`."""
 
 
-@dataclass(frozen=True, slots=True)
 class Held:
-    """The result of the request with this id."""
+    """The query of the request with this id, of which no row was read yet. since: a moment before it began."""
 
-    id: Id
-    result: Result
+    def __init__(self, identifier: Id, session: Session, result: Result, since: Moment) -> None:
+        self.id = identifier
+        self.result = result
+        self._session = session
+        self._since = since
+        self._again = result.again
 
+    def may_wait(self) -> bool:
+        """Whether the rest is to wait for a fetch: that may spare sending it, and no timeout runs out meanwhile."""
+        return self._session.context.statement_timeout_s is None and self._may_repeat()
 
-def is_quick(result: Result, sql: str) -> bool:
-    """Whether a query that has just begun is one that costs little, and does nothing, if it is run again."""
-    execution = result.execution
-    if execution is None or result.again is None or time.time() - execution.started_at > _QUICK_S:
-        return False
-    return (execution.was_known and execution.tier is Tier.ROUTE) or selects_literals(sql)
+    def as_arrow(self) -> Result | None:
+        """All rows as Arrow, in the place of `result`; None if they might be others. Raises errors.Error."""
+        session = self._session
+        if self._again is None or not self._may_repeat():
+            return None
+        was_counted, session.is_counted = session.is_counted, False  # It is one statement still.
+        try:
+            second = self._again(())
+        except Error:
+            if session.in_transaction:
+                raise  # That has failed with it.
+            return None
+        finally:
+            session.is_counted = was_counted
+        if second.comes_as_arrow and second.runs_again and self._may_repeat():
+            self.result.close()
+            return second
+        second.close()
+        return None
+
+    def zone(self) -> str:
+        """The session's time zone, if Arrow of these columns has it. Raises errors.Error."""
+        if not any("TIME ZONE" in one.type or "TIMESTAMPTZ" in one.type for one in self.result.columns):
+            return ""
+        with self._session.context.connections.reader(None) as connection:  # Rows may wait on the others.
+            return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
+
+    def _may_repeat(self) -> bool:
+        session, result = self._session, self.result
+        # The first run is kept until the second has begun: where it cannot keep its connection, by reading all of it.
+        if result.streaming and (session.context.has_own_state or session.in_transaction):
+            return False
+        return not nests_too_deep(result.columns) and is_repeatable(
+            session.context, result.query, self._since
+        )

@@ -78,14 +78,17 @@ def header(
     schema: str = "",
     *,
     again: bool = False,
+    zone: str = "",
 ) -> bytes:
     """What stands before rows. rowcount: as results have it, −1 if it is not known yet. plan: of an EXPLAIN.
 
-    schema: of rows that come as Arrow. again: whether the query may be sent once more, for Arrow.
+    schema: of rows that come as Arrow. again: whether a fetch may ask for them as Arrow. zone: the session's,
+    for a client that makes Arrow of values.
     """
     more = ("" if plan is None else f',"plan":{_dump(plan)}') + _notices(notices)
     more += f',"schema":"{schema}"' if schema else ""
     more += ',"again":true' if again else ""
+    more += f',"zone":{_dump(zone)}' if zone else ""
     rows = "" if rowcount < 0 else f',"rows":{rowcount}'
     told = _columns(columns) if are_short(columns) else _described(columns)
     return f'{{{_id(identifier)}"columns":{told},"tag":{_dump(tag)}{rows}{more}}}\n'.encode()

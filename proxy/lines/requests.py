@@ -56,9 +56,13 @@ class Statements:
     hold: bool = False
 
 
+AHEAD_ROWS = 16_384
+"""At most so many rows come ahead of those that wait for a fetch."""
+
+
 @dataclass(frozen=True, slots=True)
 class Fetch(Statements):
-    """Send the rows that are held for the request with this id. It has no `sql` of its own."""
+    """Send the rows that are held for the request with this id, or all as Arrow. It has no `sql` of its own."""
 
 
 @dataclass(frozen=True, slots=True)
