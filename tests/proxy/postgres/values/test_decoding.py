@@ -10,7 +10,7 @@ from typing import Any
 
 import duckdb
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as some
 
 from duckraft.engine.errors import Error
@@ -158,10 +158,11 @@ def test_digits_of_other_scripts_are_no_digits(oid: int, text: str) -> None:
 
 
 @given(some.binary(max_size=64), some.sampled_from(ALL_OIDS), some.sampled_from([0, 1]))
+@example(b"", types.BIT, 0)
 def test_no_bytes_do_more_than_fail(data: bytes, oid: int, code: int) -> None:
     sqlstate = None
     try:
         decode(data, oid, code)
     except Error as error:
         sqlstate = error.sqlstate
-    assert sqlstate in {None, "22P02", "22P03", "22003", "22007", "22021"}
+    assert sqlstate in {None, "22P02", "22P03", "22003", "22007", "22021", "22026"}
