@@ -25,6 +25,7 @@ from ..forwarding.repeated_settings import settings, statement
 from ..grouped.connections.at_once import at_once
 from ..grouped.connections.sessions import GroupSessions, sessions_of
 from ..grouped.transactions.moments import at_one_moment
+from ..holding import is_refusal
 from . import registry, snapshots
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
 log = logging.getLogger("duckraft.partitions")
 
 _OPEN_S, _ANSWER_S = 1.0, 5.0
+_BEHIND_S = 10.0
+"""Replicas are behind just after a large load. Without them one node would send all its rows."""
 _FEWEST = 3
 """So many nodes keep the snapshots even of one shard, if there are as many."""
 
@@ -49,13 +52,15 @@ class Keepers:
     nodes: dict[str, Keep]
     name: str = field(default="", init=False)
 
-    def look(self) -> None:
+    def look(self, patience_s: float = 0.0) -> None:
         """Have them show what is committed now. Raises errors.Error if none can.
 
         Each look has a name of its own, so that a node which is left out has nothing that passes for this moment.
+        patience_s: for how long one that is behind is asked again.
         """
         self.name = registry.new_name()
-        errors = dict(zip(self.nodes, at_once(self._tried, list(self.nodes)), strict=True))
+        tried = partial(self._tried, time.monotonic() + patience_s)
+        errors = dict(zip(self.nodes, at_once(tried, list(self.nodes)), strict=True))
         failed = {node: error for node, error in errors.items() if error is not None}
         if len(failed) == len(self.nodes):
             raise next(iter(failed.values()))
@@ -63,14 +68,20 @@ class Keepers:
             log.info("node %s keeps no partitions: %s", node, error.message)
             del self.nodes[node]
 
-    def _tried(self, node: str) -> Error | None:
-        try:
-            self.nodes[node](self.name)
-        except (QueryCanceledError, snapshots.DefinitionsChangedError):
-            raise
-        except Error as error:
-            return error
-        return None
+    def _tried(self, ends_s: float, node: str) -> Error | None:
+        while True:
+            began_s = time.monotonic()
+            try:
+                self.nodes[node](self.name)
+            except (QueryCanceledError, snapshots.DefinitionsChangedError):
+                raise
+            except Error as error:
+                # One that is behind has waited before it refuses; one that is lost has not.
+                if not (is_refusal(error) and began_s + snapshots.CATCH_UP_S <= time.monotonic() < ends_s):
+                    return error
+                interruption.check()
+            else:
+                return None
 
 
 def keep_at_home(
@@ -119,7 +130,7 @@ def keep_in_groups(
 
 def _look_together(context: Context, keepers: dict[str, Keepers]) -> None:
     for one in keepers.values():
-        one.look()  # While nobody waits for it: nodes catch up, and those that cannot are found.
+        one.look(_BEHIND_S)  # While nobody waits for it: nodes catch up, and those that cannot are found.
     at_one_moment(sessions_of(context), {group: one.look for group, one in keepers.items()})
 
 

@@ -34,7 +34,7 @@ WHOLE = -2
 """In the place of a shard: all of this database, which is a group."""
 COPIES = 3
 _KEEP_TIME_ZONE = "SET SESSION TimeZone = system.main.current_setting('TimeZone')"
-_CATCH_UP_S = 0.4
+CATCH_UP_S = 0.4
 _PATIENCE_S = 1.0
 """A reader that is told to stop mostly does so with its next batch. Interrupting it would cost the snapshot."""
 
@@ -167,7 +167,7 @@ def keep(
     """
     gateway = context.gateway
     if gateway.cluster is not None:
-        gateway.cluster.wait_readable(Consistency.STRONG, _CATCH_UP_S)
+        gateway.cluster.wait_readable(Consistency.STRONG, CATCH_UP_S)
     catalog = gateway.catalog
     if catalog.pending is not None or catalog_version not in (None, catalog.version):
         raise DefinitionsChangedError
