@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
+import psutil
 import pytest
 
 from duckraft.engine.coordination.groups import Group, node_of_member
@@ -81,6 +82,13 @@ def process_of_group(node: Node) -> int:
     return found
 
 
+def has_ended(process: int) -> bool:
+    try:
+        return psutil.Process(process).status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
+
+
 def comes_true(condition: Callable[[], bool]) -> bool:
     ends_at = time.monotonic() + PATIENCE_S
     while not condition():
@@ -105,9 +113,14 @@ def test_a_group_fails_over_and_comes_back_whatever_fails(cluster: Cluster, visi
     assert comes_true(lambda: present(cluster[first]) == ["n1", "n2", "n3"])
 
     second = visitor.primary()
+    orphan = process_of_group(cluster[second])
     cluster[second].kill()
-    visitor.ask("INSERT INTO t VALUES (2)")
-    cluster[second].start()
+    try:
+        # It outlives its node by a moment, and would take a statement with it.
+        assert comes_true(lambda: has_ended(orphan))
+        visitor.ask("INSERT INTO t VALUES (2)")
+    finally:
+        cluster[second].start()  # The other tests need it, and so does a second try of this one.
     assert comes_true(lambda: present(cluster[second]) == ["n1", "n2", "n3"])
 
     for node in cluster.nodes.values():
