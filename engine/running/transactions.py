@@ -7,6 +7,8 @@ has failed takes nothing but its end (`dispatch.py`).
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from ..errors import Notice, NotSupportedError, ProgrammingError
@@ -32,6 +34,7 @@ from ..sql.transaction import (
     SetTransaction,
     parse_transaction,
 )
+from ..storage import interruption
 from ..transactions.prepared import Owner
 from ..transactions.transaction import State, Transaction
 from ..types import Column, Parameters
@@ -313,3 +316,17 @@ def _hold_snapshot(context: Context, *, is_on: bool) -> Result:
         transactions.held.bring()
         transactions.snapshots.hold_now(transaction)
     return Result((), verb)
+
+
+@contextmanager
+def own_transaction(context: Context) -> Iterator[None]:
+    """What the block runs is one transaction, of the session's default level. None may be open. Raises errors.Error."""
+    context.run("BEGIN").close()
+    try:
+        yield
+        context.run("COMMIT").close()
+    except BaseException:
+        if context.connections.transactions.explicit is not None:
+            with interruption.undisturbed():
+                context.run("ROLLBACK").close()
+        raise

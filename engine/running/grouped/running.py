@@ -20,13 +20,13 @@ from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...sql.within import changes_within
-from ...storage import interruption
 from ...storage.rows import HANDED_IN
 from ...types import Parameters
 from ..context import Context
 from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
 from ..switches import MovedError
+from ..transactions import own_transaction
 from .changes import changing, inserting, locking, merging
 from .changes.answering import change_here
 from .changes.feeding import run_fed
@@ -140,7 +140,8 @@ def run(
         return _define(context, statement, found, run_here)
     found = altering.settled(context, found)
     if known is None and _needs_read_locks(context, statement):
-        return _in_transaction(context, written, parameters)
+        with own_transaction(context):
+            return context.run(written, parameters)
     sessions = sessions_of(context)
     sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
@@ -212,20 +213,6 @@ def _needs_read_locks(context: Context, statement: Statement) -> bool:
         and context.connections.transactions.current is None
         and statement.kind in _READ_ROWS & _CHANGES
     )
-
-
-def _in_transaction(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Run a change in a transaction of its own, of the session's default level. Raises errors.Error."""
-    context.run("BEGIN").close()
-    try:
-        result = context.run(sql, parameters)
-        context.run("COMMIT").close()
-    except BaseException:
-        if context.connections.transactions.explicit is not None:
-            with interruption.undisturbed():
-                context.run("ROLLBACK").close()
-        raise
-    return result
 
 
 def _after_loss(context: Context, statement: Statement, error: Error) -> Error:

@@ -7,8 +7,8 @@ Promises: all rows of these receipts are inserted, or none.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
@@ -26,7 +26,6 @@ from ...sql.names import folded, name_at
 from ...sql.partitions import malformed
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
-from ...storage import interruption
 from ...storage.row_files import RowFiles, closed
 from ...storage.rows import HANDED_IN
 from ...types import Column, quote_identifier
@@ -34,6 +33,7 @@ from ..changing.handing_in import handed_in
 from ..forwarding import forwarding
 from ..grouped.names.naming import find
 from ..permitting import permission
+from ..transactions import own_transaction
 from . import registry
 from .addresses import addresses
 
@@ -128,28 +128,11 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
         schema = sink.files.schema(receipt)
         by_schema.setdefault(schema.serialize().to_pybytes(), (schema, []))[1].append(receipt)
     count = 0
-    with _together(context, len(by_schema)):
+    is_whole = len(by_schema) < 2 or context.connections.transactions.explicit is not None
+    with nullcontext() if is_whole else own_transaction(context):
         for schema, files in by_schema.values():
             batches = chain.from_iterable(map(sink.files.batches, files))
             rows = pa.RecordBatchReader.from_batches(schema, batches)
             count += handed_in(context, rows, partial(context.run, sink.insert)).rowcount
     registry.close(context, name)
     return Result((), f"INSERT 0 {count}", rowcount=count)
-
-
-@contextmanager
-def _together(context: Context, statements: int) -> Iterator[None]:
-    """So many statements of the block are one transaction."""
-    is_in_transaction = context.connections.transactions.explicit is not None
-    if statements < 2 or is_in_transaction:
-        yield
-        return
-    context.run("BEGIN").close()
-    try:
-        yield
-        context.run("COMMIT").close()
-    except BaseException:
-        if context.connections.transactions.explicit is not None:
-            with interruption.undisturbed():
-                context.run("ROLLBACK").close()
-        raise

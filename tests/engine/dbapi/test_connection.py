@@ -46,7 +46,9 @@ def test_rows_that_nobody_has_read_are_in_nobodys_way(con: Connection) -> None:
     with con.duplicate() as other:
         other.execute("SET statement_timeout = '60s'")
         other.execute("UPDATE t SET v = 'x' WHERE k = 1; CHECKPOINT; ALTER TABLE t ADD n INTEGER")
+        assert other.execute("SELECT v, n FROM t WHERE k = 1").fetchall() == [("x", None)]
         other.execute("DROP TYPE mood; DROP TABLE t")
+        assert other.execute("SHOW TABLES").fetchall() == []
 
 
 def test_duplicates_of_one_that_only_reads_only_read(tmp_path: Path) -> None:
