@@ -1,0 +1,111 @@
+"""The objects of an archive, by their keys, whatever store keeps them.
+
+Promises: `get` gives what `put` was given for that key, or raises an error that names the object. Many threads may use
+one `Objects`. Only errors of `errors.py` are raised; a store that cannot be reached never looks like an empty one.
+Leaves to others: which keys there are and what is in them, and trying again later.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Protocol
+
+from ..errors import DataError, OperationalError, invariant
+from .directory_store import DirectoryStore
+from .envelope import Secret, seal, unseal
+from .packing import check, pack, unpack
+
+__all__ = ["Objects", "Store", "pack", "unpack"]
+
+
+class Store(Protocol):
+    """Keeps bytes under keys. location: where, in a form that `Objects.open` takes."""
+
+    location: str
+
+    def create(self) -> None:
+        """Make it ready for `write`."""
+
+    def write(self, key: str, content: bytes) -> None:
+        """Atomically and durably."""
+
+    def read(self, key: str) -> bytes | None:
+        """None if the store is there, and has no such object."""
+
+    def names(self, folder: str, after: str) -> list[str]:
+        """The objects and folders directly in a folder whose names are greater than `after`, in any order."""
+
+    def delete(self, keys: Sequence[str]) -> None:
+        """Durably, in any order."""
+
+
+class Objects:
+    """An archive's store. location: absolute and without secrets, so fit for the catalog and for messages."""
+
+    def __init__(self, store: Store, secret: Secret | None = None) -> None:
+        self.location = store.location
+        self._store = store
+        self._secret = secret
+
+    @classmethod
+    def open(cls, location: str, key_file: str | None = None) -> Objects:
+        """Reads the key file, and does not touch the store yet."""
+        return cls(_store_at(location), Secret.read(key_file) if key_file else None)
+
+    def create(self) -> None:
+        """Make the archive if it is not there. For when a user asks for one: later, one that is missing is a fault."""
+        self._store.create()
+
+    def put(self, key: str, data: bytes) -> None:
+        """Store, atomically and durably. Keys have `/` between their names."""
+        self._store.write(_checked(key), seal(key, pack(data), self._secret))
+
+    def put_packed(self, key: str, packed: bytes) -> None:
+        """Store what `pack` has made, unless it was damaged since (XX001)."""
+        check(packed, f'what is to be archived as "{key}"')
+        self._store.write(_checked(key), seal(key, packed, self._secret))
+
+    def get(self, key: str) -> bytes:
+        """Raises 58P01 if it is missing, XX001 if it is damaged, F0000 if it needs another key file."""
+        what = f'"{key}" in the archive "{self.location}"'
+        stored = self._store.read(_checked(key))
+        if stored is None:
+            raise OperationalError(
+                f"{what} is missing",
+                sqlstate="58P01",
+                hint="Put it back from a copy, or restore to a moment that does not need it.",
+            )
+        return unpack(unseal(key, stored, self._secret, what), what)
+
+    def names(self, folder: str, after: str = "") -> list[str]:
+        """The objects and folders directly in a folder that are greater than `after`, sorted. "" is the root.
+
+        Names that begin with a dot are left out: file systems and tools that copy leave such.
+        """
+        names = self._store.names(folder and _checked(folder), after)
+        return sorted({name for name in names if name and not name.startswith(".")})
+
+    def delete(self, keys: Iterable[str]) -> None:
+        """Durably, in any order. Those that are missing are no fault; folders go when they are empty."""
+        if checked := [_checked(key) for key in keys]:
+            self._store.delete(checked)
+
+
+def _store_at(location: str) -> Store:
+    if not location or "\0" in location or re.match(r"\w+://", location):
+        # It is not repeated: a URL may have a password.
+        raise DataError(
+            "the location of an archive is a directory, or s3://bucket/prefix",
+            sqlstate="22023",
+            hint="Any store that speaks S3 will do: s3://bucket/prefix?endpoint=https://host:port&region=name",
+        )
+    return DirectoryStore(Path(location).expanduser().absolute())
+
+
+def _checked(key: str) -> str:
+    """Keys are read from the archive, too, and none may lead out of it."""
+    is_key = all(name and not name.startswith(".") and "\0" not in name for name in key.split("/"))
+    invariant(is_key, f"{key!r} is no key of an archive")
+    return key
