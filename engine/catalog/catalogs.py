@@ -18,7 +18,7 @@ overlap: whoever calls one of the methods holds the gateway's write lock.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 
 from ..errors import Error
@@ -39,6 +39,10 @@ class Catalogs:
         self._noted: Catalog | None = None
         self.on_roles: Callable[[], None] = lambda: None
         """Called when other roles have come into force than there were; must not block."""
+        self.on_archive: Callable[[], None] = lambda: None
+        """The same for other settings of the archive."""
+        self.saving: Callable[[Catalog], AbstractContextManager[object]] = nullcontext
+        """Gives what is held while a catalog is saved."""
         self.uncommitted_version = 0
         """The version of the last catalog in force that had something uncommitted."""
         self._watch: Callable[[Catalog], Catalog] | None = None
@@ -61,37 +65,43 @@ class Catalogs:
         """Save a catalog, then put it in force. What was noted is given up."""
         interruption.decide()
         catalog = self._following(catalog)
-        self._store.save(catalog)
+        self._save(catalog)
         self.adopt(catalog)
 
     def note(self, catalog: Catalog) -> None:
         """Save a catalog ahead of the change that it tells of."""
         interruption.decide()
         noted = self._following(catalog)
-        self._store.save(noted)
+        self._save(noted)
         self._noted = noted
 
     def conclude(self, catalog: Catalog) -> None:
         """Put a catalog in force after the change that was noted for it, which all shards have made. Never raises."""
         self.adopt(self._following(catalog))
         with suppress(Error):
-            self._store.save(self._in_force)
+            self._save(self._in_force)
 
     def amend(self, amended: Callable[[Catalog], Catalog]) -> None:
         """Make a change that lasts whatever becomes of one that was noted."""
         interruption.decide()
         noted = None if self._noted is None else amended(self._noted)
         catalog = amended(self._in_force)
-        self._store.save(noted or catalog)
+        self._save(noted or catalog)
         self._in_force, self._noted = catalog, noted
 
     def adopt(self, catalog: Catalog) -> None:
         """Put a catalog in force that is saved already."""
         if catalog.uncommitted is not None:
             self.uncommitted_version = catalog.version
-        before, self._in_force, self._noted = self._in_force.access, catalog, None
-        if before is not catalog.access and before.roles != catalog.access.roles:
+        before, self._in_force, self._noted = self._in_force, catalog, None
+        if before.access is not catalog.access and before.access.roles != catalog.access.roles:
             self.on_roles()
+        if before.archive != catalog.archive:
+            self.on_archive()
+
+    def _save(self, catalog: Catalog) -> None:
+        with self.saving(catalog):
+            self._store.save(catalog)
 
     def _following(self, catalog: Catalog) -> Catalog:
         """A catalog with the owners and grants that it takes over from the one in force."""

@@ -19,6 +19,7 @@ from ..alerts.codec import rules_from_json, rules_to_json
 from ..alerts.rules import AlertRules
 from ..errors import Error
 from ..types import Column
+from .archiving import ArchiveSettings
 from .model import (
     Catalog,
     Comment,
@@ -76,6 +77,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
         ),
         **({"resharding": _to_json(catalog.resharding)} if catalog.resharding != Resharding() else {}),
         **({} if catalog.uncommitted is None else {"uncommitted": _uncommitted_to_json(catalog.uncommitted)}),
+        **({"archive": _to_json(catalog.archive)} if catalog.archive != ArchiveSettings() else {}),
     }
 
 
@@ -100,6 +102,7 @@ def catalog_from_json(value: Any) -> Catalog:
         strays=frozenset(map(_stray_from_json, _list_if_there(value, "strays"))),
         resharding=_from_json(Resharding, value["resharding"]) if "resharding" in value else Resharding(),
         uncommitted=_uncommitted_from_json(value["uncommitted"]) if "uncommitted" in value else None,
+        archive=_from_json(ArchiveSettings, value["archive"]) if "archive" in value else ArchiveSettings(),
     )
 
 
@@ -130,7 +133,7 @@ def _uncommitted_from_json(value: Any) -> Uncommitted:
 
 
 def _to_json(value: Any) -> Any:
-    """A unique key, or a value of `resharding.py`: each of these classes is an object of its fields."""
+    """A unique key, a value of `resharding.py` or `archiving.py`: each of these classes is an object of its fields."""
     if isinstance(value, Table):
         return table_to_json(value)
     if is_dataclass(value):
@@ -151,7 +154,7 @@ def _from_json(kind: Any, value: Any) -> Any:
         return kind(value)
     elif _is(value, kind) or (kind is float and _is(value, int)):
         return value
-    raise MalformedCatalogError(f"found {value!r} among its tasks or keys, where a {kind.__name__} should be")
+    raise MalformedCatalogError(f"found {value!r} among its tasks, keys or settings, where a {kind.__name__} should be")
 
 
 @cache

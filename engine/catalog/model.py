@@ -17,6 +17,7 @@ from ..access.roles import NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
 from ..alerts.rules import AlertRules
 from ..errors import InternalError
 from ..types import Column, quote_identifier, quote_string
+from .archiving import ArchiveSettings
 from .resharding import Resharding
 from .uncommitted import Uncommitted
 
@@ -323,6 +324,7 @@ class Catalog:
     strays: frozenset[Stray] = frozenset()
     resharding: Resharding = field(default_factory=Resharding)
     uncommitted: Uncommitted | None = None
+    archive: ArchiveSettings = field(default_factory=ArchiveSettings)
 
     @property
     def hiding_files(self) -> set[int]:

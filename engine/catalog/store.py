@@ -21,6 +21,7 @@ from typing import Any
 from ..errors import CatalogFileError, InternalError, OperationalError, invariant
 from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..version import __version__
+from .archiving import ArchiveSettings
 from .codec import MalformedCatalogError, catalog_from_json, catalog_to_json
 from .model import Catalog
 from .resharding import Resharding
@@ -44,6 +45,11 @@ also tells who has placed a table: before, those over groups count as pinned, an
 FORMAT_WITH_KEYS = 10
 """That of a database with keys over shards or with triggers, which earlier programs would not keep; and of one in
 which a transaction has changed definitions, which they would not undo."""
+
+FORMAT_WITH_ARCHIVE = 11
+"""That of a database with an archive, in which earlier programs would leave a gap."""
+
+NEWEST_FORMAT = FORMAT_WITH_ARCHIVE
 
 
 class CatalogStore:
@@ -93,7 +99,7 @@ class CatalogStore:
         except NewerFormatError as error:
             raise CatalogFileError(
                 f'catalog file "{self.path}" has format {error.found}; '
-                f"duckraft {__version__} reads formats up to {FORMAT_WITH_KEYS}",
+                f"duckraft {__version__} reads formats up to {NEWEST_FORMAT}",
                 hint="Upgrade duckraft to the version that wrote this database, or a later one.",
             ) from None
         return catalog
@@ -170,6 +176,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
+    if catalog.archive != ArchiveSettings():
+        return FORMAT_WITH_ARCHIVE
     if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
         return FORMAT_WITH_KEYS
     if catalog.uncommitted is not None or any(sequence.identity for sequence in catalog.sequences):
@@ -216,7 +224,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
         raise MalformedCatalogError("its checksum is wrong")
     if type(found) is not int or found < 1:
         raise MalformedCatalogError(f"its format is {found!r}")
-    if found > FORMAT_WITH_KEYS:
+    if found > NEWEST_FORMAT:
         raise NewerFormatError(found)
     # The checksum is over values: a blank that became a line break keeps it, and still says that something wrote here.
     if raw != _envelope(found, body):

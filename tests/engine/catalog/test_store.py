@@ -20,7 +20,7 @@ from duckraft.engine.catalog import store as store_module
 from duckraft.engine.catalog.model import Catalog, Definition, Shard
 from duckraft.engine.catalog.store import (
     FORMAT,
-    FORMAT_WITH_KEYS,
+    NEWEST_FORMAT,
     CatalogStore,
     MemoryCatalogStore,
     decode,
@@ -290,10 +290,10 @@ def test_the_format_before_is_read_and_replaced_by_this_one(store: CatalogStore)
 
 
 def test_a_newer_format_asks_for_an_upgrade(store: CatalogStore) -> None:
-    write_sealed(store.path, FORMAT_WITH_KEYS + 1, {"something": "else"})
+    write_sealed(store.path, NEWEST_FORMAT + 1, {"something": "else"})
     error = damage_of(store)
-    assert f"format {FORMAT_WITH_KEYS + 1}" in error.message
-    assert f"up to {FORMAT_WITH_KEYS}" in error.message
+    assert f"format {NEWEST_FORMAT + 1}" in error.message
+    assert f"up to {NEWEST_FORMAT}" in error.message
     assert error.hint is not None
     assert "Upgrade duckraft" in error.hint
 

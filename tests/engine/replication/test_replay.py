@@ -41,7 +41,7 @@ def test_what_a_newer_version_has_written_stops_a_node_and_costs_it_no_files(
     journal = SimpleNamespace(take=lambda *_: [change])
     played = cast("Any", None)
     one = Replay(played, cast("Any", journal), played, played, played, lambda: None, Event())
-    monkeypatch.setattr(store, "FORMAT_WITH_KEYS", store.FORMAT - 1)
+    monkeypatch.setattr(store, "NEWEST_FORMAT", store.FORMAT - 1)
     with pytest.raises(LogDamagedError) as raised:
         one.run(0)
     assert "the version of the others" in (raised.value.hint or "")
