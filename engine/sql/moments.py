@@ -1,0 +1,87 @@
+"""Moments and spans of time as people say them: `'10 minutes ago'`, `'2026-01-31 12:00:00+01'`, `'7 days'`.
+
+Promises: a moment is exact to the microsecond. One that a time zone has twice, or not at all, is refused.
+Leaves to others: durations of settings in PostgreSQL's manner (`durations.py`).
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from datetime import UTC, datetime, timedelta, tzinfo
+from fractions import Fraction
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from ..errors import DataError
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MICROSECOND = timedelta(microseconds=1)
+_UNITS_US = {
+    name: length_us
+    for names, length_us in (
+        ("ms millisecond milliseconds", 10**3),
+        ("s sec secs second seconds", 10**6),
+        ("min mins minute minutes", 60 * 10**6),
+        ("h hour hours", 3600 * 10**6),
+        ("d day days", 86_400 * 10**6),
+        ("w week weeks", 7 * 86_400 * 10**6),
+    )
+    for name in names.split()
+}
+_PART = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,9})?)\s*([a-z]+)\s*")
+_SPAN = re.compile(f"(?:{_PART.pattern})+")
+_NAMED_ZONE = re.compile(r"(.*[0-9])\s+([A-Za-z][\w/+-]*)")
+
+
+def span_us(text: str) -> int | None:
+    """What `'90s'`, `'7 days'` or `'1h 30min'` means; None for what is no such text."""
+    folded = text.strip().lower()
+    parts = _PART.findall(folded) if _SPAN.fullmatch(folded) else []
+    if not parts or any(unit not in _UNITS_US for _, unit in parts):
+        return None
+    return round(sum(Fraction(amount) * _UNITS_US[unit] for amount, unit in parts))
+
+
+def moment_us(text: str, zone: str = "", now_us: int | None = None) -> int:
+    """The microseconds since 1970 of `now`, `… ago`, or a date and time as ISO 8601 has them. Raises DataError.
+
+    zone: the name of that in which a time is meant that names none; empty for the machine's.
+    """
+    now_us = time.time_ns() // 1000 if now_us is None else now_us
+    folded = text.strip().lower()
+    if folded == "now":
+        return now_us
+    if folded.endswith(" ago") and (span := span_us(folded.removesuffix("ago"))) is not None:
+        return max(now_us - span, 0)
+    named = _NAMED_ZONE.fullmatch(text.strip())
+    try:
+        written = datetime.fromisoformat(text.strip() if named is None else named[1])
+        if written.tzinfo is None:
+            name = zone if named is None else named[2]
+            written = _placed(written, ZoneInfo(name) if name else None, text)
+        elif named is not None:
+            raise ValueError("two time zones")
+        return (written - _EPOCH) // _MICROSECOND
+    except (ValueError, OverflowError, OSError, ZoneInfoNotFoundError):
+        raise DataError(
+            f'"{text}" is no moment',
+            sqlstate="22007",
+            hint="Say '10 minutes ago', '2026-01-31 12:00:00', or that with a time zone: +01:00, UTC, Europe/Berlin.",
+        ) from None
+
+
+def datetime_of(time_us: int) -> datetime:
+    """A moment in microseconds since 1970, as a TIMESTAMPTZ."""
+    return _EPOCH + time_us * _MICROSECOND
+
+
+def _placed(written: datetime, zone: tzinfo | None, text: str) -> datetime:
+    """A time of the clocks in a zone, or of this machine's."""
+    first, second = (written.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
+    if first.timestamp() != second.timestamp():
+        raise DataError(
+            f'"{text}" is not one moment: clocks were put back or forward then',
+            sqlstate="22007",
+            hint="Say its offset from UTC too, as in '2026-10-25 02:30:00+02:00'.",
+        )
+    return first.astimezone(UTC)
