@@ -42,11 +42,11 @@ _PIECE_BYTES = 1 << 20
 
 def found(path: Path, cluster: str, number: int, shards: int | None) -> None:
     """Make the files of the first node of a cluster, with an empty database. Raises errors.Error."""
-    new = _empty(path)
+    new = empty_beside(path)
     CatalogStore(new).create(Catalog(uuid.uuid4().hex, 1, shards or DEFAULT_SHARDS))
     first = Snapshot(0, 0, Membership(frozenset({number})), b"")
     DiskLog.open(new / JOURNAL_NAME, cluster=cluster, server=number, first=first).close()
-    _put_in_place(new, path)
+    put_in_place(new, path)
 
 
 def send(replica: Replica) -> Iterator[bytes]:
@@ -91,7 +91,7 @@ def send(replica: Replica) -> Iterator[bytes]:
 def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> None:
     """Put the files that another node has sent into a directory, in the place of what is there. Raises errors.Error."""
     arriving = _Arriving(pieces)
-    new = _empty(path)
+    new = empty_beside(path)
     try:
         head = json.loads(arriving.line())
         snapshot = Snapshot(
@@ -113,7 +113,7 @@ def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> Non
         shutil.rmtree(new, ignore_errors=True)  # Others may need the room.
         raise file_error(error, f'cannot write the base backup to "{new}"') from None
     DiskLog.open(new / JOURNAL_NAME, cluster=cluster, server=number, first=snapshot).close()
-    _put_in_place(new, path)
+    put_in_place(new, path)
 
 
 def forget_old(path: Path) -> bool:
@@ -173,7 +173,7 @@ class _Arriving:
         return piece
 
 
-def _empty(path: Path) -> Path:
+def empty_beside(path: Path) -> Path:
     """An empty directory beside `path`, with the folders of a database."""
     new = path.with_name(f"{path.name}.new")
     try:
@@ -186,7 +186,8 @@ def _empty(path: Path) -> Path:
     return new
 
 
-def _put_in_place(new: Path, path: Path) -> None:
+def put_in_place(new: Path, path: Path) -> None:
+    """Have what `empty_beside` has made take the place of `path`, durably. Raises OperationalError."""
     old = _old(path)
     try:
         sync_directory(new / SHARDS_NAME)

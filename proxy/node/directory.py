@@ -25,7 +25,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.directory import file_error, lock_directory, replace_file, sync_directory
+from duckraft.engine.storage.directory import (
+    CATALOG_NAME,
+    file_error,
+    lock_directory,
+    replace_file,
+    sync_directory,
+)
 
 from .links.identity import JOINING, NodeIdentity
 
@@ -61,6 +67,12 @@ class NodeDirectory:
         Raises DirectoryInUseError, OperationalError for the directory of another node, or of one that was removed.
         """
         path = path.absolute()
+        if (path / CATALOG_NAME).exists() and not (path / FILE_NAME).exists():
+            raise OperationalError(
+                f'"{path}" holds a database that belongs to no cluster',
+                sqlstate="58P01",
+                hint=f"Give the node a new directory: --data DIR --from {path} founds a cluster with a copy of it.",
+            )
         make_directory(path)
         try:
             lock = lock_directory(path)

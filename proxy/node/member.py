@@ -23,7 +23,7 @@ from duckraft.engine.errors import (
     invariant,
 )
 from duckraft.engine.raft.membership import Change
-from duckraft.engine.replication import base_backup
+from duckraft.engine.replication import base_backup, founding
 
 from ..address import Address
 from .attendance import Attendance
@@ -112,7 +112,16 @@ class ClusterMember:
         """Begin a cluster with this node alone. Until it is entered as a member, it may begin anew."""
         self._forget_attempts()
         me, options = self.links.me, self._options
-        base_backup.found(self._files, me.cluster, me.number, options.shards)
+        if options.source is None:
+            base_backup.found(self._files, me.cluster, me.number, options.shards)
+        else:
+            log.info('copies the database in "%s"', options.source)
+            founding.found_from(
+                *(options.source, self._files, me.cluster, me.number),
+                shards=options.shards,
+                threads=options.threads,
+                memory_limit=options.memory_limit,
+            )
         self._coordinate(founds=True)
         self._take_part()
         self.address = self._listen()

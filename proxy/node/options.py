@@ -36,7 +36,7 @@ class MemberOptions:
     may change it while the node looks for the others. secret_file: what all nodes share; None for the one in the data
     directory. tls: what nodes encrypt with. etcd: where the coordination store is; None: with the nodes themselves.
     shards: of a new database. threads, memory_limit: of DuckDB. cluster: the id of the cluster that a new node founds;
-    None for any.
+    None for any. source: the directory of a database, with a copy of which it founds that; None for an empty one.
     """
 
     name: str
@@ -52,6 +52,7 @@ class MemberOptions:
     threads: int | None = None
     memory_limit: str | None = None
     cluster: str | None = None
+    source: Path | None = None
 
 
 @dataclass(frozen=True, slots=True)

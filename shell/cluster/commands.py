@@ -6,6 +6,7 @@ Leaves to others: directory and processes (`local.py`); a node of a real cluster
 
 from __future__ import annotations
 
+import math
 import signal
 import sys
 import time
@@ -94,6 +95,13 @@ def _telling_errors(command: Callable[_P, None]) -> Callable[_P, int]:
     help="Where the page of the first node is; each other has the next port.  [default: any free ports]",
 )
 @click.option("--allow-files", is_flag=True, help="New nodes let SQL read and write files of this machine.")
+@click.option(
+    "--from",
+    "source",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="A new cluster begins with a copy of this database, such as a restored one.",
+)
 @_telling_errors
 def _up(
     place: Path | None,
@@ -102,17 +110,19 @@ def _up(
     replicas: int | None,
     http: str | None,
     allow_files: bool,
+    source: Path | None,
 ) -> None:
     """Start a cluster, or what does not run of it.
 
     It is made if it is not there yet, and serves when this ends. DIR is short for --dir DIR.
     """
     started_at = time.monotonic()
-    found = make_nodes(place or folder, nodes, http, allow_files=allow_files)
+    found = make_nodes(place or folder, nodes, http, allow_files=allow_files, source=source)
     for node in found:
         if not node.was_removed:
             node.start()
-    wait_until_they_serve(found, _STARTED_S)
+    # Copies take as long as the database is large.
+    wait_until_they_serve(found, _STARTED_S if source is None else math.inf)
     removed = [node for node in found if node.was_removed]
     found = [node for node in found if node not in removed]
     groups = [] if replicas is None else form_groups(found, replicas, _STARTED_S)

@@ -95,6 +95,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
         shards=values["shards"],
         threads=values["threads"],
         memory_limit=values["memory_limit"],
+        source=values["from"],
     )
     clients = ClientOptions(
         postgres=values["postgres"],

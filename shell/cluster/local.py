@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import fcntl
 import itertools
+import json
 import os
 import sys
 import time
@@ -189,20 +190,29 @@ def find_node(folder: Path, name: str) -> LocalNode:
 
 
 def make_nodes(
-    folder: Path, count: int | None, http: str | None = None, *, allow_files: bool = False
+    folder: Path,
+    count: int | None,
+    http: str | None = None,
+    *,
+    allow_files: bool = False,
+    source: Path | None = None,
 ) -> list[LocalNode]:
     """The nodes of the cluster in a directory, which is made, and grows to `count`. Raises errors.Error.
 
     http: where the page of n1 is; that of n2 has the next port, and so on. None for any free ports. allow_files: new
-    nodes let clients read and write files of this machine.
+    nodes let clients read and write files of this machine. source: the database with a copy of which a new cluster
+    begins.
     """
     check_system()
     nodes = _nodes(folder)
+    if source is not None:
+        source = source.absolute()
+        _check_source(source, nodes)
     if not nodes and folder.exists() and not (folder.is_dir() and _is_empty(folder)):
         raise ProgrammingError(
             f'"{folder}" holds something else than a cluster',
             sqlstate="58P01",
-            hint="Give the path of a new or empty directory.",
+            hint="Give the path of a new or empty directory. With --from, a cluster begins as a copy of a database.",
         )
     make_directory(folder)
     with _locked(folder):
@@ -221,7 +231,9 @@ def make_nodes(
                 hint=f"Change {changed} in {nodes[0].configuration_path}, then stop and start the node.",
             )
         while len(nodes) < wanted:
-            nodes.append(_make_node(folder, next(free), members, http, allow_files))
+            nodes.append(
+                _make_node(folder, next(free), members, http, allow_files, None if nodes else source)
+            )
             members.append(nodes[-1].settings["listen"])
     return nodes
 
@@ -247,8 +259,22 @@ def wait_until_they_serve(nodes: Sequence[LocalNode], timeout_s: float) -> None:
             time.sleep(_LOOK_S)
 
 
+def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
+    """Raise errors.Error unless a cluster can begin with a database, or has done so."""
+    from duckraft.engine.replication.founding import check_source  # Late, since it takes long.
+
+    if not nodes:
+        check_source(source)
+    elif all(node.settings.get("from") != source for node in nodes):
+        raise ProgrammingError(
+            f'there is a cluster in "{nodes[0].folder}" already, which keeps its database',
+            sqlstate="22023",
+            hint="Give the new one a directory of its own.",
+        )
+
+
 def _make_node(
-    folder: Path, name: str, members: Sequence[str], http: str | None, allow_files: bool
+    folder: Path, name: str, members: Sequence[str], http: str | None, allow_files: bool, source: Path | None
 ) -> LocalNode:
     node = LocalNode(name, folder)
     # Those of other nodes are free while these do not run, as are the pages of those that are made next.
@@ -271,6 +297,8 @@ def _make_node(
         http=address,
         allow_files=str(allow_files).lower(),
     )
+    if source is not None:
+        text += f"from = {json.dumps(str(source), ensure_ascii=False)}\n"
     new = node.configuration_path.with_suffix(".toml.new")
     new.write_text(text)
     new.replace(node.configuration_path)

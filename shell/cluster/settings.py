@@ -148,6 +148,13 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
         Setting(
             "data", DIRECTORY, "The directory of its data, which is made if it is not there.", is_needed=True
         ),
+        Setting(
+            "from",
+            DIRECTORY,
+            "A database, such as a restored one, with a copy of which a new node founds its cluster. A node that "
+            "joins, or has data, ignores it.",
+            unless_given="an empty database",
+        ),
         Setting("zone", TEXT, "Where it stands: a data centre, a rack.", unless_given="none"),
         Setting("shards", COUNT, "Shards of the tables of a new database that name none.", unless_given="4"),
         Setting("threads", COUNT, "Threads of DuckDB.", unless_given="one for each core"),

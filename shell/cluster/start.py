@@ -31,8 +31,9 @@ GROUP_PROGRAM = (sys.executable, "-m", "duckraft.shell.cluster.group_node")
 def _start(config: Path | None, **given: Any) -> int:
     """Run one node of a cluster.
 
-    Without --join, a node with a new directory founds a cluster; with it, it joins one. A node that has data comes back
-    to the cluster that it belongs to. SIGTERM and Ctrl-C stop it in order, a second one at once.
+    Without --join, a node with a new directory founds a cluster, which is empty or a copy of --from; with it, it joins
+    one. A node that has data comes back to the cluster that it belongs to. SIGTERM and Ctrl-C stop it in order, a
+    second one at once.
 
     Everything but --config can stand in its file, too: docs/settings.md.
     """

@@ -129,6 +129,7 @@ class GroupNode:
                 secret_file=member.secret_file or member.data / SECRET_NAME,
                 etcd=None,
                 cluster=group.id,
+                source=None,
             ),
             ClientOptions(limits=clients.limits, allow_files=clients.allow_files),
         )

@@ -15,6 +15,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.raft.disk_log import DiskLog
 from duckraft.engine.raft.membership import Change, ChangeKind, Membership
 from duckraft.engine.replication.base_backup import fetch, found, send
+from duckraft.engine.replication.founding import found_from
 from duckraft.engine.replication.journal import Journal
 from duckraft.engine.replication.replica import Replica
 from duckraft.engine.storage.directory import JOURNAL_NAME
@@ -57,11 +58,14 @@ class Members:
     A primary stays one, however busy the machine is, until a test asks for it and it is gone.
     """
 
-    def __init__(self, path: Path, count: int = 3, shards: int = 2) -> None:
+    def __init__(self, path: Path, count: int = 3, shards: int = 2, source: Path | None = None) -> None:
         self.path = path
         self.running: dict[int, Member] = {}
         self.cut: set[int] = set()
-        found(path / "n1", CLUSTER, 1, shards)
+        if source is None:
+            found(path / "n1", CLUSTER, 1, shards)
+        else:
+            found_from(source, path / "n1", CLUSTER, 1)
         self.start(1)
         for number in range(2, count + 1):
             self.join(number)

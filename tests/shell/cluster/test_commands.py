@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -148,3 +150,23 @@ def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, 
     ask(first, "CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")
     ask(second, "INSERT INTO t FROM range(100)")
     assert ask(first, "SELECT count(*) FROM t") == [[100]]
+
+
+def test_a_cluster_begins_with_a_copy_of_a_database(run: Run, folder: Path, capsys: Capture) -> None:
+    assert cli.run(["my shop", "-qc", "CREATE TABLE t AS FROM range(10)"]) == exit_codes.FINE
+    for arguments, told in (
+        (["cluster", "up", "my shop"], "--from"),
+        (["start", "--name", "n1", "--data", "my shop"], "--from"),
+        (["cluster", "up", "--from", "missing"], "there is no database"),
+    ):
+        done = subprocess.run(
+            [sys.executable, "-m", "duckraft.shell", *arguments], capture_output=True, text=True, check=False
+        )
+        assert (done.returncode != 0, told in done.stderr, folder.exists()) == (True, True, False)
+    for _ in range(2):
+        assert run("up", "--nodes", "2", "--from", "my shop").startswith("2 nodes serve")
+    second = find_node(folder, "n2").settings["lines"][0]
+    ask(second, "INSERT INTO t VALUES (100)")
+    assert ask(second, "SELECT sum(range)::INTEGER FROM t") == [[145]]
+    assert cli.run(["cluster", "up", "--from", "other"]) == exit_codes.USAGE
+    assert "keeps its database" in capsys.readouterr().err

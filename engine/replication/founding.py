@@ -1,0 +1,116 @@
+"""The files of a cluster's first node, made of an embedded database, such as one that was restored.
+
+The shards' files note how far they have come in logs that a node does not have. So the journal begins behind the
+highest of these numbers, and no entry of it is taken for one that a shard has already.
+Promises: the source is only read, and nobody has it open meanwhile. The copy has all that it would show.
+Leaves to others: a node with an empty database, and the nodes that join (`base_backup.py`).
+"""
+
+from __future__ import annotations
+
+import logging
+import shutil
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from ..catalog.store import CatalogStore
+from ..errors import OperationalError, invariant
+from ..gateway.instance import open_instance
+from ..raft.disk_log import DiskLog
+from ..raft.membership import Membership
+from ..raft.messages import Snapshot
+from ..running.opening import open_gateway
+from ..storage.directory import (
+    CATALOG_NAME,
+    JOURNAL_NAME,
+    LOGS_NAME,
+    SHARDS_NAME,
+    DataDirectory,
+    file_error,
+    sync_tree,
+)
+from .base_backup import empty_beside, put_in_place
+
+_DATABASES_NAME = "databases"
+
+log = logging.getLogger("duckraft.replica")
+
+
+def check_source(source: Path) -> None:
+    """Raise errors.Error unless a cluster can be founded from a directory now."""
+    _open(source).close()
+
+
+def found_from(
+    source: Path,
+    path: Path,
+    cluster: str,
+    number: int,
+    *,
+    shards: int | None = None,
+    threads: int | None = None,
+    memory_limit: str | None = None,
+) -> None:
+    """Make the files of the first node of a cluster, with a copy of a database. Raises errors.Error.
+
+    shards: of new tables that name none; None for as many as in the source.
+    """
+    new = empty_beside(path)
+    try:
+        _copy(source, new)
+        _leave_behind(new)
+        gateway = open_gateway(new, shards, partial(open_instance, threads, memory_limit))
+        try:
+            stores = list(gateway.transactions.stores.values())
+            for store in stores:
+                invariant(store.checkpoint(), "nobody is in the way of a checkpoint")
+            index = max((store.applied for store in stores), default=0)
+        finally:
+            gateway.close()
+        shutil.rmtree(new / LOGS_NAME)
+        first = Snapshot(index, 1 if index else 0, Membership(frozenset({number})), b"")
+        DiskLog.open(new / JOURNAL_NAME, cluster=cluster, server=number, first=first).close()
+        sync_tree(new)
+    except BaseException as error:
+        shutil.rmtree(new, ignore_errors=True)
+        if isinstance(error, OSError):
+            raise file_error(error, f'cannot copy "{source}" to "{new}"') from None
+        raise
+    put_in_place(new, path)
+
+
+def _open(source: Path) -> DataDirectory:
+    if (source / JOURNAL_NAME).exists():
+        raise OperationalError(
+            f'"{source}" belongs to a node of a cluster, and may lack what that has committed',
+            sqlstate="58P01",
+            hint="`duckraft restore` makes a copy of a cluster, from its archive.",
+        )
+    return DataDirectory.open(source, create=False)
+
+
+def _copy(source: Path, new: Path) -> None:
+    """Raises errors.Error, OSError."""
+    with _open(source):
+        shutil.copy(source / CATALOG_NAME, new)
+        for name in (SHARDS_NAME, LOGS_NAME):
+            shutil.copytree(source / name, new / name, dirs_exist_ok=True, copy_function=_copy_file)
+    if others := sorted(one.parent.name for one in (source / _DATABASES_NAME).glob(f"*/{CATALOG_NAME}")):
+        log.warning('a cluster has one database: these of "%s" are left out: %s', source, ", ".join(others))
+
+
+def _copy_file(source: str, target: str) -> None:
+    """Raises OperationalError: `copytree` would go on behind an OSError, and tell of it without its number."""
+    try:
+        shutil.copy(source, target)
+    except OSError as error:
+        raise file_error(error, f'cannot copy "{source}" to "{target}"') from None
+
+
+def _leave_behind(new: Path) -> None:
+    """Take from a copy's catalog what belongs to the source alone."""
+    store = CatalogStore(new)
+    catalog = store.load()
+    if catalog.position:
+        store.save(replace(catalog, position=0))
