@@ -48,7 +48,7 @@ class Secret:
 
     @classmethod
     def read(cls, path: str) -> Secret:
-        """From a file of random bytes or text. Line ends at its end do not count: editors and vaults add and drop them."""
+        """From a file of random bytes or text. Line ends at its end do not count: editors add and drop them."""
         if find_spec("cryptography") is None:
             raise NotSupportedError(
                 "an encrypted archive needs the package cryptography",

@@ -16,6 +16,7 @@ from ..errors import DataError, OperationalError, invariant
 from .directory_store import DirectoryStore
 from .envelope import Secret, seal, unseal
 from .packing import check, pack, unpack
+from .s3_store import Address, S3Store
 
 __all__ = ["Objects", "Store", "pack", "unpack"]
 
@@ -88,20 +89,22 @@ class Objects:
         return sorted({name for name in names if name and not name.startswith(".")})
 
     def delete(self, keys: Iterable[str]) -> None:
-        """Durably, in any order. Those that are missing are no fault; folders go when they are empty."""
+        """Durably, in any order. Missing ones are no fault. Empty folders go, in some stores only after a while."""
         if checked := [_checked(key) for key in keys]:
             self._store.delete(checked)
 
 
 def _store_at(location: str) -> Store:
-    if not location or "\0" in location or re.match(r"\w+://", location):
+    if location.startswith("s3://"):
+        return S3Store(Address.parse(location))
+    if not location or "\0" in location or re.match(r"\w+:/", location):
         # It is not repeated: a URL may have a password.
         raise DataError(
             "the location of an archive is a directory, or s3://bucket/prefix",
             sqlstate="22023",
             hint="Any store that speaks S3 will do: s3://bucket/prefix?endpoint=https://host:port&region=name",
         )
-    return DirectoryStore(Path(location).expanduser().absolute())
+    return DirectoryStore(Path(location).absolute())
 
 
 def _checked(key: str) -> str:

@@ -1,0 +1,229 @@
+"""A bucket of S3, or of what speaks like it, as the store of an archive: `s3://bucket/prefix?endpoint=URL&region=NAME`.
+
+Promises: no request waits for ever. Credentials are found as by Amazon's tools, in the environment, their files or the
+machine's role, and anew after they were refused; they are never in the location or in a message.
+Leaves to others: the bucket, which must exist; the protocol (botocore); what is in the objects (`objects.py`).
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from importlib.util import find_spec
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+from ..errors import DataError, NotSupportedError, OperationalError
+from .directory_store import MARK
+
+CONNECT_TIMEOUT_S = 5.0
+SILENCE_TIMEOUT_S = 20.0
+ATTEMPTS = 3
+_CONNECTIONS = 16
+_DELETED_AT_ONCE = 1000
+_FULL = {"QuotaExceeded", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded"}
+_CREDENTIALS_HINT = (
+    "The process needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role, with the rights to"
+    " list the bucket and to get, put and delete objects."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Address:
+    """The parts of a location. prefix: without a slash at either end. endpoint, region: "" for the usual ones."""
+
+    bucket: str
+    prefix: str
+    endpoint: str
+    region: str
+
+    @classmethod
+    def parse(cls, location: str) -> Address:
+        """Refuses without repeating the location, in which somebody may have put a secret."""
+        path, _, query = location.removeprefix("s3://").partition("?")
+        bucket, _, prefix = path.rstrip("/").partition("/")
+        pairs = parse_qsl(query, keep_blank_values=True)
+        options = dict(pairs)
+        if "@" in location or options.keys() - {"endpoint", "region"} or len(options) < len(pairs):
+            raise _wrong("takes the options endpoint and region, each once, and no credentials")
+        if not re.fullmatch(r"[\w.-]{3,255}", bucket, re.ASCII):
+            raise _wrong("begins with the name of a bucket")
+        if prefix and not all(name.strip(".") and name.isprintable() for name in prefix.split("/")):
+            raise _wrong("has a prefix with an empty name, dots for a name, or a control character")
+        if "endpoint" in options and not _is_endpoint(options["endpoint"]):
+            raise _wrong("has an endpoint like https://host or http://host:port")
+        if "region" in options and not re.fullmatch(r"[A-Za-z0-9-]{1,63}", options["region"]):
+            raise _wrong("has a region like eu-west-1")
+        return cls(bucket, prefix, options.get("endpoint", "").rstrip("/"), options.get("region", ""))
+
+    def __str__(self) -> str:
+        options = {"endpoint": self.endpoint, "region": self.region}
+        query = "&".join(f"{name}={value}" for name, value in options.items() if value)
+        return f"s3://{self.bucket}/{self.prefix}".rstrip("/") + (query and f"?{query}")
+
+
+def _is_endpoint(url: str) -> bool:
+    if not re.fullmatch(r"https?://[\w.:\[\]-]+(/[\w./-]*)?", url, re.ASCII):
+        return False
+    try:
+        parts = urlsplit(url)
+        return bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        return False
+
+
+def _wrong(rule: str) -> DataError:
+    return DataError(
+        f"the location of an archive in S3 {rule}",
+        sqlstate="22023",
+        hint=f"Write s3://bucket/prefix?endpoint=https://host:port&region=name. {_CREDENTIALS_HINT}",
+    )
+
+
+class S3Store:
+    """See `objects.Store`."""
+
+    def __init__(self, address: Address) -> None:
+        if find_spec("botocore") is None:
+            raise NotSupportedError(
+                "an archive in S3 needs the package botocore", hint="pip install 'duckraft[s3]'"
+            )
+        self.location = str(address)
+        self._address = address
+        self._prefix = address.prefix and f"{address.prefix}/"
+        self._lock = threading.Lock()
+        self._client: Any = None
+
+    def create(self) -> None:
+        self.write(MARK, b"")
+
+    def write(self, key: str, content: bytes) -> None:
+        # Of the checksums by which a store refuses what was damaged on the way, this is the one that all of them know.
+        md5 = base64.b64encode(hashlib.md5(content, usedforsecurity=False).digest()).decode()
+        with self._asking(f'write "{key}" to') as client:
+            client.put_object(
+                Bucket=self._address.bucket, Key=self._prefix + key, Body=content, ContentMD5=md5
+            )
+
+    def read(self, key: str) -> bytes | None:
+        with self._asking(f'read "{key}" from') as client:
+            try:
+                answer = client.get_object(Bucket=self._address.bucket, Key=self._prefix + key)
+            except client.exceptions.NoSuchKey:
+                return None
+            with answer["Body"]:
+                content: bytes = answer["Body"].read()
+            return content
+
+    def names(self, folder: str, after: str) -> list[str]:
+        prefix = self._prefix + (folder and f"{folder}/")
+        start = {"StartAfter": prefix + after} if after else {}
+        keys: list[str] = []
+        with self._asking(f'list "{folder}" in' if folder else "list") as client:
+            pages = client.get_paginator("list_objects_v2")
+            for page in pages.paginate(Bucket=self._address.bucket, Prefix=prefix, Delimiter="/", **start):
+                keys += [each["Key"] for each in page.get("Contents", ())]
+                keys += [each["Prefix"] for each in page.get("CommonPrefixes", ())]
+        names = (key.removeprefix(prefix).rstrip("/") for key in keys)
+        return [name for name in names if name > after and (folder or name != MARK)]
+
+    def delete(self, keys: Sequence[str]) -> None:
+        with self._asking("delete in") as client:
+            for start in range(0, len(keys), _DELETED_AT_ONCE):
+                batch = [self._prefix + key for key in keys[start : start + _DELETED_AT_ONCE]]
+                for key in self._delete_together(client, batch):
+                    client.delete_object(Bucket=self._address.bucket, Key=key)
+
+    def _delete_together(self, client: Any, keys: list[str]) -> list[str]:
+        """Returns those that are left: not all stores have this request, or know the checksum that it is sent with."""
+        request = {"Objects": [{"Key": key} for key in keys], "Quiet": True}
+        try:
+            answer = client.delete_objects(Bucket=self._address.bucket, Delete=request)
+        except client.exceptions.ClientError:
+            return keys
+        return [each["Key"] for each in answer.get("Errors", ())]
+
+    @contextmanager
+    def _asking(self, what: str) -> Iterator[Any]:
+        try:
+            with self._lock:
+                client = self._client = self._client or _connect(self._address)
+            yield client
+        except Exception as error:  # Those of botocore, of urllib3, and of whatever provides credentials.
+            sqlstate, reason, hint = _explain(error)
+            if sqlstate == "42501":
+                self._client = None
+            raise OperationalError(
+                f'cannot {what} the archive "{self.location}": {reason}', sqlstate=sqlstate, hint=hint
+            ) from None
+
+
+def _connect(address: Address) -> Any:
+    from botocore.config import Config
+    from botocore.session import Session
+
+    config = Config(
+        connect_timeout=CONNECT_TIMEOUT_S,
+        read_timeout=SILENCE_TIMEOUT_S,
+        retries={"mode": "standard", "total_max_attempts": ATTEMPTS},
+        max_pool_connections=_CONNECTIONS,
+        s3={"addressing_style": "path" if address.endpoint else "auto"},
+        request_checksum_calculation="when_required",
+        response_checksum_validation="when_required",
+    )
+    return Session().create_client(
+        "s3", region_name=address.region or None, endpoint_url=address.endpoint or None, config=config
+    )
+
+
+def _explain(error: Exception) -> tuple[str, str, str]:
+    """SQLSTATE, reason and hint. The error's own text is not passed on, as it may quote a request and its token."""
+    from botocore import exceptions
+
+    reachable = "Check the endpoint, the network, and that the store runs."
+    match error:
+        case exceptions.ClientError():
+            return _explain_answer(error.response)
+        case exceptions.NoCredentialsError() | exceptions.PartialCredentialsError():
+            return "42501", "there are no credentials", _CREDENTIALS_HINT
+        case (
+            exceptions.CredentialRetrievalError()
+            | exceptions.ProfileNotFound()
+            | exceptions.ConfigParseError()
+        ):
+            return "42501", f"the credentials cannot be read ({type(error).__name__})", _CREDENTIALS_HINT
+        case exceptions.SSLError():
+            return (
+                "58030",
+                "TLS has failed",
+                "Check the store's certificate; AWS_CA_BUNDLE names an authority of your own.",
+            )
+        case exceptions.ConnectTimeoutError() | exceptions.ReadTimeoutError():
+            return "58030", "the store does not answer in time", reachable
+        case exceptions.ConnectionError():
+            return "58030", "the store cannot be reached", reachable
+    return "58030", f"the request has failed ({type(error).__name__})", reachable
+
+
+def _explain_answer(response: dict[str, Any]) -> tuple[str, str, str]:
+    status = response.get("ResponseMetadata", {}).get("HTTPStatusCode")
+    code = response.get("Error", {}).get("Code")
+    reason = (
+        f"the store answers {status} {code}"
+        if code and code != str(status)
+        else f"the store answers {status}"
+    )
+    if status == 507 or code in _FULL:
+        return "53100", reason, "Free some space in the store."
+    if code == "RequestTimeTooSkewed":
+        return "58030", reason, "Set this machine's clock."
+    if status in (401, 403) or code in ("ExpiredToken", "InvalidToken"):
+        return "42501", reason, _CREDENTIALS_HINT
+    if code == "NoSuchBucket":
+        return "58030", reason, "Check the name of the bucket, or make it."
+    return "58030", reason, "Check the endpoint and the region, and look into the store's log."

@@ -1,0 +1,153 @@
+"""What only S3 has: locations, credentials, a network, pages of names."""
+
+from __future__ import annotations
+
+import socket
+import uuid
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.archive import s3_store
+from duckraft.engine.archive.objects import Objects
+from duckraft.engine.archive.s3_store import Address
+from duckraft.engine.errors import DataError, NotSupportedError, OperationalError
+from tests.engine.archive.seaweed import ACCESS_KEY, SECRET_KEY, Seaweed, location_at
+
+pytestmark = pytest.mark.timed
+
+
+def failure(objects: Objects) -> tuple[str, str]:
+    """The SQLSTATE and the reason, which must be the same whatever is asked."""
+    uses: list[Callable[[], object]] = [
+        objects.create,
+        lambda: objects.get("1/a"),
+        lambda: objects.names("1"),
+        lambda: objects.delete(["1/a"]),
+    ]
+    found = set()
+    for use in uses:
+        with pytest.raises(OperationalError) as caught:
+            use()
+        assert "made-up" not in repr(vars(caught.value))
+        found.add((caught.value.sqlstate, caught.value.message.partition(f'"{objects.location}": ')[2]))
+    (only,) = found
+    return only
+
+
+@pytest.mark.parametrize(
+    ("location", "address"),
+    [
+        ("s3://bucket/", Address("bucket", "", "", "")),
+        ("s3://bucket/a/b/?region=r-1", Address("bucket", "a/b", "", "r-1")),
+        (
+            "s3://bucket?region=r&endpoint=https%3A%2F%2F[::1]:9/",
+            Address("bucket", "", "https://[::1]:9", "r"),
+        ),
+    ],
+)
+def test_a_location_is_read_and_written(location: str, address: Address) -> None:
+    assert Address.parse(location) == Address.parse(str(address)) == address
+
+
+@pytest.mark.parametrize(
+    "rest",
+    [
+        "",
+        "me:hidden@bucket/a",
+        "me:hid/den@bucket/a",
+        "bucket/a//b",
+        "bucket/../b",
+        "bucket?secret=hidden",
+        "bucket?hidden",
+        "bucket?region=a&region=b",
+        "bucket?region=",
+        "bucket?endpoint=127.0.0.1:9",
+        "bucket?endpoint=http://127.0.0.1:hidden",
+        "bucket?endpoint=http://me:hidden%40127.0.0.1",
+        "bucket?endpoint=http://127.0.0.1/?token=hidden",
+    ],
+)
+def test_a_wrong_location_is_refused_and_not_repeated(rest: str) -> None:
+    with pytest.raises(DataError) as caught:
+        Address.parse(f"s3://{rest}")
+    assert caught.value.sqlstate == "22023"
+    assert "hid" not in repr(vars(caught.value))
+
+
+def test_without_the_library_the_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(s3_store, "find_spec", lambda name: None)
+    with pytest.raises(NotSupportedError) as caught:
+        Objects.open(location_at(9, "a"))
+    assert caught.value.hint == "pip install 'duckraft[s3]'"
+
+
+def test_a_missing_bucket_is_no_empty_archive(s3: Seaweed) -> None:
+    objects = Objects.open(location_at(s3.port, "a", bucket="no-such"))
+    for use in (objects.get, objects.names):
+        with pytest.raises(OperationalError, match="404 NoSuchBucket") as caught:
+            use("1/a")
+        assert caught.value.sqlstate == "58030"
+
+
+def test_credentials_are_read_again_until_they_are_right(
+    s3: Seaweed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file, objects = tmp_path / "credentials", Objects.open(s3.location(uuid.uuid4().hex))
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
+    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(file))
+    assert failure(objects) == ("42501", "there are no credentials")
+    profile = f"[default]\naws_access_key_id = {ACCESS_KEY}\naws_secret_access_key = {SECRET_KEY}"
+    file.write_text(f"{profile}-not")
+    assert failure(objects) == ("42501", "the store answers 403 SignatureDoesNotMatch")
+    file.write_text(profile)
+    objects.put("1/a", b"at last")
+    assert objects.get("1/a") == b"at last"
+
+
+def test_a_token_that_cannot_be_sent_is_not_quoted(s3: Seaweed, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(s3_store, "ATTEMPTS", 1)
+    monkeypatch.setenv("AWS_SESSION_TOKEN", "made-up\ntoken")
+    assert failure(Objects.open(s3.location("a")))[1].startswith("the request has failed")
+
+
+@pytest.mark.parametrize(
+    ("listens", "reason"),
+    [(False, "the store cannot be reached"), (True, "the store does not answer in time")],
+)
+def test_a_store_that_is_gone_or_silent_fails_in_time(
+    listens: bool, reason: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(s3_store, "ATTEMPTS", 1)
+    monkeypatch.setattr(s3_store, "SILENCE_TIMEOUT_S", 0.05)
+    with socket.socket() as silent:
+        silent.bind(("127.0.0.1", 0))
+        if listens:
+            silent.listen()
+        assert failure(Objects.open(location_at(silent.getsockname()[1], "a"))) == ("58030", reason)
+
+
+@pytest.mark.parametrize("deletes_together", [True, False])
+def test_names_and_deletions_go_in_pages(
+    s3: Seaweed, deletes_together: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(**_: object) -> None:
+        raise client.exceptions.ClientError({"Error": {"Code": "NotImplemented"}}, "DeleteObjects")
+
+    location, names = s3.location(uuid.uuid4().hex), [str(number) for number in range(8)]
+    client = s3_store._connect(Address.parse(location))
+    client.meta.events.register(
+        "provide-client-params.s3.ListObjectsV2", lambda params, **_: params.update(MaxKeys=3)
+    )
+    if not deletes_together:
+        client.meta.events.register("before-call.s3.DeleteObjects", refuse)
+    monkeypatch.setattr(s3_store, "_connect", lambda address: client)
+    monkeypatch.setattr(s3_store, "_DELETED_AT_ONCE", 3)
+    objects = Objects.open(location)
+    for name in names:
+        objects.put(f"1/{name}", b"")
+    assert objects.names("1", after="0") == names[1:]
+    objects.delete(f"1/{name}" for name in names[:-1])
+    assert objects.names("1") == names[-1:]
