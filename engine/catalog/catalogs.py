@@ -10,7 +10,7 @@ how to finish it, and what is in force is still what was:
     amend(f)      f(it)       f(it), of each
 
 Promises: what cannot be saved does not come into force, but with `conclude`: opening the database again comes to the
-same.
+same. Of a standby's catalog nothing but the archive is changed, except by `keep`.
 Leaves to others: the file (`store.py`), what is to be finished (`pending` of a `Catalog`), and that no two changes
 overlap: whoever calls one of the methods holds the gateway's write lock.
 """
@@ -20,10 +20,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
+from dataclasses import replace
 
 from ..errors import Error
 from ..storage import interruption
 from .model import Catalog
+from .standby import takes_no_changes
 from .store import CatalogStore, MemoryCatalogStore
 
 MAKER: ContextVar[str] = ContextVar("maker", default="")
@@ -99,9 +101,16 @@ class Catalogs:
         if before.archive != catalog.archive:
             self.on_archive()
 
-    def _save(self, catalog: Catalog) -> None:
+    def keep(self, catalog: Catalog) -> None:
+        """Save a catalog just as it is, also in a standby."""
         with self.saving(catalog):
             self._store.save(catalog)
+
+    def _save(self, catalog: Catalog) -> None:
+        known = self._in_force
+        if known.standby is not None and replace(catalog, archive=known.archive) != known:
+            raise takes_no_changes()
+        self.keep(catalog)
 
     def _following(self, catalog: Catalog) -> Catalog:
         """A catalog with the owners and grants that it takes over from the one in force."""

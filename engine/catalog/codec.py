@@ -36,6 +36,7 @@ from .model import (
     UniqueKey,
 )
 from .resharding import Resharding
+from .standby import Source
 from .uncommitted import Image, Level, Uncommitted
 
 _T = TypeVar("_T")
@@ -78,6 +79,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
         **({"resharding": _to_json(catalog.resharding)} if catalog.resharding != Resharding() else {}),
         **({} if catalog.uncommitted is None else {"uncommitted": _uncommitted_to_json(catalog.uncommitted)}),
         **({"archive": _to_json(catalog.archive)} if catalog.archive != ArchiveSettings() else {}),
+        **({} if catalog.standby is None else {"standby": _to_json(catalog.standby)}),
     }
 
 
@@ -103,6 +105,7 @@ def catalog_from_json(value: Any) -> Catalog:
         resharding=_from_json(Resharding, value["resharding"]) if "resharding" in value else Resharding(),
         uncommitted=_uncommitted_from_json(value["uncommitted"]) if "uncommitted" in value else None,
         archive=_from_json(ArchiveSettings, value["archive"]) if "archive" in value else ArchiveSettings(),
+        standby=_from_json(Source, value["standby"]) if "standby" in value else None,
     )
 
 
@@ -133,7 +136,7 @@ def _uncommitted_from_json(value: Any) -> Uncommitted:
 
 
 def _to_json(value: Any) -> Any:
-    """A unique key, a value of `resharding.py` or `archiving.py`: each of these classes is an object of its fields."""
+    """A unique key, or a value of `resharding.py`, `archiving.py` or `standby.py`: an object of its fields."""
     if isinstance(value, Table):
         return table_to_json(value)
     if is_dataclass(value):
@@ -154,7 +157,9 @@ def _from_json(kind: Any, value: Any) -> Any:
         return kind(value)
     elif _is(value, kind) or (kind is float and _is(value, int)):
         return value
-    raise MalformedCatalogError(f"found {value!r} among its tasks, keys or settings, where a {kind.__name__} should be")
+    raise MalformedCatalogError(
+        f"found {value!r} among its tasks, keys or settings, where a {kind.__name__} should be"
+    )
 
 
 @cache

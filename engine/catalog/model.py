@@ -19,6 +19,7 @@ from ..errors import InternalError
 from ..types import Column, quote_identifier, quote_string
 from .archiving import ArchiveSettings
 from .resharding import Resharding
+from .standby import Source
 from .uncommitted import Uncommitted
 
 if TYPE_CHECKING:
@@ -304,7 +305,8 @@ class Catalog:
     says already and the shards may not. access: roles, what they own and what they may do. alerts: their rules.
     position: in a cluster, the index in its log that brought this catalog to this node; 0 elsewhere. prepares: whether
     transactions were ever prepared by name, so that shards may have some. strays: what groups are still to drop.
-    uncommitted: the way back from what an open transaction has defined.
+    uncommitted: the way back from what an open transaction has defined. standby: what the database follows, if it is
+    one.
     """
 
     database_id: str
@@ -325,6 +327,7 @@ class Catalog:
     resharding: Resharding = field(default_factory=Resharding)
     uncommitted: Uncommitted | None = None
     archive: ArchiveSettings = field(default_factory=ArchiveSettings)
+    standby: Source | None = None
 
     @property
     def hiding_files(self) -> set[int]:

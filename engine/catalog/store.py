@@ -47,7 +47,8 @@ FORMAT_WITH_KEYS = 10
 which a transaction has changed definitions, which they would not undo."""
 
 FORMAT_WITH_ARCHIVE = 11
-"""That of a database with an archive, in which earlier programs would leave a gap."""
+"""That of a database with an archive, in which earlier programs would leave a gap; and of a standby, which they would
+let anybody change."""
 
 NEWEST_FORMAT = FORMAT_WITH_ARCHIVE
 
@@ -176,7 +177,7 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if catalog.archive != ArchiveSettings():
+    if catalog.archive != ArchiveSettings() or catalog.standby is not None:
         return FORMAT_WITH_ARCHIVE
     if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
         return FORMAT_WITH_KEYS

@@ -206,8 +206,12 @@ class AccessControl:
             if changed != catalog.access:
                 self._gateway.catalogs.publish(_with_access(catalog, changed))
         if changed.roles != catalog.access.roles:
-            for follower in self._followers.copy():
-                follower._take_roles()
+            self.share_roles()
+
+    def share_roles(self) -> None:
+        """Have the other databases of the server take the roles in force."""
+        for follower in self._followers.copy():
+            follower._take_roles()
 
     def record(
         self, client: Client, event: str, statement: str = "", outcome: str = "00000", *, session: str = ""

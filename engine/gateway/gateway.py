@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from .groups import Groups
     from .permissions import Permissions
     from .server import ServerControl
+    from .standby import StandbyControl
 
 T = TypeVar("T")
 
@@ -95,6 +96,7 @@ class Gateway:
         self.transactions.indexes_written = self.expression_indexes.written
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
+        self.transactions.is_standby = lambda: self.catalog.standby is not None
         self.catalogs.on_roles = lambda: self.access.end_lost()
         self.shard_files = ShardFiles(directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)
@@ -105,6 +107,8 @@ class Gateway:
         """Opens one more session on this database; set by whoever has sessions."""
         self.close_tasks: Callable[[], None] = lambda: None
         """Ends the threads that move rows; set by whoever has some."""
+        self.standby: StandbyControl | None = None
+        """Who follows the source, if the database was a standby when it was opened."""
         self._alerts: AlertWatch | None = None
         self._alerts_lock = threading.Lock()
         self.has_foreign_functions = False
@@ -137,6 +141,11 @@ class Gateway:
             raise
         gateway.transactions.cluster_log = log
         return gateway
+
+    @property
+    def makes_changes(self) -> bool:
+        """Whether changes begin here, rather than come from a primary or from the source of a standby."""
+        return self.catalog.standby is None and (self.cluster is None or self.cluster.is_primary)
 
     @property
     def catalog(self) -> Catalog:

@@ -17,8 +17,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..catalog.model import Catalog, Sequence
+from ..catalog.standby import takes_no_changes
 from ..errors import Error
-from ..sql.sequences import draws
+from ..sql.sequences import draws, sequence_names
 from ..storage import duck
 from ..types import quote_identifier, quote_string
 from .home import HOME
@@ -55,6 +56,13 @@ class SequenceBlocks:
             self._draws_unseen = self._draws_unseen or _PREPARES.search(sql) is not None
             return True
         return self._draws_unseen
+
+    def refuse_draws(self, sql: str) -> None:
+        """Raise OperationalError if a statement of a standby names a sequence of the catalog to move it on."""
+        if draws(sql):
+            named = {name[-1].lower() for name in (*sequence_names(sql), *sequence_names(sql, "setval"))}
+            if any(sequence.key[1] in named for sequence in self._gateway.catalog.sequences):
+                raise takes_no_changes()
 
     def restore(self) -> None:
         """Make the sequences of the catalog at the gateway, each behind its last block. Raises errors.Error."""
@@ -96,6 +104,10 @@ class SequenceBlocks:
             return
         with self._gateway.write_lock:
             blocks = self._beyond()
+            if blocks and self._gateway.catalog.standby is not None:
+                # By a view or a macro. The statement fails; the next ones have drawn nothing.
+                self._blocks.update({key: (last, last) for key, (last, _) in blocks.items()})
+                raise takes_no_changes()
             reserved = {key: last for key, (_, last) in blocks.items()}
             self._gateway.catalogs.amend(lambda catalog: _reserving(catalog, reserved))
             self._blocks.update(blocks)
@@ -107,7 +119,7 @@ class SequenceBlocks:
 
     def give_back(self) -> None:
         """Before the database closes: reserve no more than was drawn. What cannot be saved stays reserved."""
-        if not self._blocks:
+        if not self._blocks or self._gateway.catalog.standby is not None:
             return
         with self._gateway.write_lock, suppress(Error):
             drawn = _reserving(self._gateway.catalog, {key: last for key, last, *_ in self._states()})

@@ -333,6 +333,8 @@ def _run_checked(context: Context, statement: Statement, parameters: Parameters)
 
 
 def _run_allowed(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if context.gateway.catalog.standby is not None:
+        context.gateway.sequences.refuse_draws(statement.written)
     result = _run(context, statement, parameters)
     is_replica = context.gateway.cluster is not None and not context.gateway.cluster.is_primary
     if not is_replica and context.gateway.sequences.may_draw(statement.written):

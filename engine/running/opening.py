@@ -56,7 +56,7 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
     gateway = Gateway(directory, store, catalog, instance)
     try:
         recover(gateway, directory)
-        if shards is not None and shards != gateway.catalog.default_shards:
+        if shards is not None and shards != gateway.catalog.default_shards and catalog.standby is None:
             gateway.catalogs.publish(
                 replace(gateway.catalog, default_shards=shards, version=gateway.catalog.version + 1)
             )

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from ..catalog.standby import takes_no_changes
 from ..errors import Notice, NotSupportedError, ProgrammingError
 from ..gateway.access_control import EMBEDDED
 from ..gateway.gateway import Gateway
@@ -138,6 +139,7 @@ def _prepare(context: Context, name: str) -> Result:
         transactions.roll_back()
         raise transaction.failure
     if transaction.state is State.ACTIVE:
+        context.gateway.transactions.check_takes_changes(transaction)
         _expect_prepared(context.gateway)
     client = context.client
     if transactions.preparing.prepare(name, Owner(client.user, client.identity)):
@@ -156,6 +158,8 @@ def _expect_prepared(gateway: Gateway) -> None:
 
 def _end_prepared(context: Context, name: str, *, commits: bool) -> Result:
     transactions, verb = context.connections.transactions, f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED"
+    if context.gateway.catalog.standby is not None:
+        raise takes_no_changes()
     if transactions.explicit is not None:
         transactions.check_usable()
         raise ProgrammingError(

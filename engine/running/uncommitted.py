@@ -164,7 +164,7 @@ def _wait(context: Context, statement: Statement) -> Catalog:
 def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
     """Return when it is worth looking again at what a catalog has uncommitted. Raises errors.Error."""
     gateway, own = context.gateway, context.connections.transactions
-    while gateway.cluster is not None and not gateway.cluster.is_primary:
+    while not gateway.makes_changes:
         if gateway.catalog is not catalog:
             return
         if own.lock_timeout_s is not None and time.monotonic() - began_at > own.lock_timeout_s:

@@ -27,10 +27,10 @@ def draws(text: str) -> bool:
     return _DRAWS.search(text) is not None
 
 
-def sequence_names(text: str) -> list[tuple[str, ...]]:
-    """The parts of the names of the sequences from which a text draws, as far as it names them by literals."""
+def sequence_names(text: str, function: str = "nextval") -> list[tuple[str, ...]]:
+    """The parts of the names of the sequences that a text gives a function, as far as it names them by literals."""
     names: list[tuple[str, ...]] = []
-    for _, _, literal in _calls(text):
+    for _, _, literal in _calls(text, function):
         found = name_at(significant(_unquoted(literal)), 0)
         if found is not None:
             names.append(found[0])
@@ -72,17 +72,17 @@ def at_gateway_sql(column: str) -> str:
     return f"system.main.regexp_replace({column}, {quote_string(_STAND_IN.pattern)}, 'nextval(''\\1'')', 'g')"
 
 
-def _calls(text: str) -> list[tuple[int, int, str]]:
-    """(start, end, literal) of each `nextval('…')`."""
+def _calls(text: str, function: str = "nextval") -> list[tuple[int, int, str]]:
+    """(start, end, literal) of each `nextval('…')`, or of how each `setval('…',` begins."""
     lexemes = significant(text)
     calls: list[tuple[int, int, str]] = []
     for index, lexeme in enumerate(lexemes[:-3]):
         opening, literal, closing = lexemes[index + 1 : index + 4]
         if (
-            lexeme.identifier.lower() == "nextval"
+            lexeme.identifier.lower() == function
             and opening.text == "("
             and literal.text.startswith("'")
-            and closing.text == ")"
+            and closing.text == ("," if function == "setval" else ")")
         ):
             calls.append((lexeme.start, closing.end, literal.text))
     return calls

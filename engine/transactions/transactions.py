@@ -15,6 +15,7 @@ from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
 from ..catalog.model import Table
+from ..catalog.standby import takes_no_changes
 from ..errors import Error, OperationalError, SerializationError
 from ..sql.isolation import Isolation
 from ..storage import duck, interruption
@@ -45,6 +46,9 @@ CATALOG = ("catalog",)
 """The resource that statements hold whose tables must stay as they are, and exclusively those that change them."""
 DEFINITIONS = ("definitions",)
 """The resource of the one transaction that has changed definitions and not ended, for which others wait."""
+
+STANDBY = "standby"
+"""What stands for the session in which a standby makes the commits of its source."""
 
 
 class Undo(Protocol):
@@ -99,6 +103,7 @@ class Transactions:
         """What ends changes of definitions that transactions have made, once there were any."""
         self.closed_tables: Callable[[], Set[tuple[str, str]]] = frozenset
         """Gives the keys of the tables that show what is not committed."""
+        self.is_standby: Callable[[], bool] = lambda: False
         self._applying = applying
         self._crowd = Crowd()
         self._ids = TransactionIds()
@@ -178,6 +183,11 @@ class Transactions:
         self.locks.enlist(transaction.id, session)
         return transaction
 
+    def check_takes_changes(self, transaction: Transaction) -> None:
+        """Raise OperationalError (25006) in a standby, unless the transaction is its source's."""
+        if self.is_standby() and transaction.session != STANDBY:
+            raise takes_no_changes()
+
     def lock(
         self,
         transaction: Transaction,
@@ -195,6 +205,8 @@ class Transactions:
         DeadlockError, SerializationError for a transaction on a snapshot that does not show what was changed there, or
         OperationalError for a shard that takes no more changes.
         """
+        if not shared:
+            self.check_takes_changes(transaction)
         whole = rows_of(table, shard)
         owner = transaction.id
         for resource, mode in _parts(whole, key, shared=shared):
@@ -232,6 +244,7 @@ class Transactions:
                 if not writer.changed:
                     writer.roll_back()
             if writers:
+                self.check_takes_changes(transaction)
                 check_new_rows(transaction.writers, self.indexes_written(transaction))
             interruption.decide()
             transaction.state = State.COMMITTING

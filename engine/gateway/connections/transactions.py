@@ -363,6 +363,7 @@ class SessionTransactions:
         """
         transaction = self._open()
         invariant(transaction.implicit, "the statement has a transaction of its own")
+        self.shared.check_takes_changes(transaction)
         interruption.decide()
         transaction.state = State.COMMITTING
         write.is_asynchronous = self.shared.is_asynchronous(transaction)
@@ -462,6 +463,7 @@ class SessionTransactions:
     def _writer(self, transaction: Transaction, number: int, *, is_certain: bool) -> ShardWriter:
         writer = transaction.writers.get(number)
         if writer is None:
+            self.shared.check_takes_changes(transaction)
             store = self.shared.stores[number]
             store.check()
             connection = self._connections.shard(number)

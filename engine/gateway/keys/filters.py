@@ -223,8 +223,9 @@ class Filters:
         return self._is_primary() if watch is None else not (watch.is_whole and self._is_primary())
 
     def _is_primary(self) -> bool:
-        cluster = self._gateway.cluster
-        return self._gateway.transactions.cluster_log is None if cluster is None else cluster.is_primary
+        gateway = self._gateway
+        is_starting = gateway.cluster is None and gateway.transactions.cluster_log is not None
+        return gateway.makes_changes and not is_starting
 
     def _rows(self, unique: Unique, known: _Filter) -> int:
         if known.rows is None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
+from ...catalog.standby import takes_no_changes
 from ...errors import Notice
 from ...gateway.connections.beside import KINDS, OUR_OWN
 from ...results.result import Result
@@ -100,6 +101,8 @@ def _run_beside(context: Context, statement: Statement, run: Callable[[], Result
 @contextmanager
 def changing_definitions(context: Context, statement: Statement, *, is_own: bool = False) -> Iterator[None]:
     """While a statement changes definitions, with the write lock. is_own: the session's. Raises errors.Error."""
+    if context.gateway.catalog.standby is not None and not is_own and not _is_beside(context, statement):
+        raise takes_no_changes()  # Before anything is changed at the gateway.
     transactions = context.connections.transactions
     if is_own or transactions.explicit is None:
         with transactions.defining(temporary=is_own), context.gateway.write_lock:

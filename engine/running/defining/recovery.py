@@ -1,7 +1,8 @@
 """Opening an existing database: what a crash interrupted is undone or finished, then everything is shown.
 
 Promises: after it, each table is as before or as after the statement that was interrupted, its definition at least
-(its rows too, if the statement was about one table as a whole).
+(its rows too, if the statement was about one table as a whole). A standby leaves what its source had half done as it
+is: the rest may still come.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ def recover(gateway: Gateway, directory: DataDirectory) -> None:
     show_all(gateway, lambda: redo(gateway))
     if dropped:
         drop_everywhere(gateway, dropped)
-    if gateway.catalog.prepares:
+    if gateway.catalog.prepares and gateway.catalog.standby is None:
         gateway.transactions.prepared.load(gateway.instance)
     settle_definitions(gateway)
 
@@ -46,7 +47,7 @@ def recover(gateway: Gateway, directory: DataDirectory) -> None:
 def settle_definitions(gateway: Gateway) -> None:
     """Keep or undo what a transaction had defined that is no more. What fails now, the next change tries again."""
     uncommitted = gateway.catalog.uncommitted
-    if uncommitted is None:
+    if uncommitted is None or gateway.catalog.standby is not None:
         return
     gateway.transactions.definitions = definitions = gateway.shared(CatalogUndo)
     transaction = gateway.transactions.active.get(uncommitted.transaction)
@@ -76,9 +77,13 @@ def show_all(gateway: Gateway, finish: Callable[[], None] = lambda: None) -> Non
 
     finish: does what is still to be done on the shards.
     """
+    if gateway.catalog.standby is None:
+        gateway.sequences.restore()
+        finish()
+    else:  # It draws from no sequence, and may go back to a catalog that has others.
+        finish()
+        gateway.sequences.restore()
     definitions = gateway.catalog.definitions
-    gateway.sequences.restore()
-    finish()
     gateway.views.show_over_groups(gateway.catalog.grouped.values())
     gateway.views.show_all(gateway.catalog.ready_tables())
     gateway.views.await_definitions(known for known in definitions if known.kind in ("MACRO TABLE", "VIEW"))
@@ -93,6 +98,8 @@ def _show_schemas(gateway: Gateway) -> None:
 
 def settle_tables(gateway: Gateway) -> None:
     """Finish replacements that were decided; sweep away what was being made or dropped."""
+    if gateway.catalog.standby is not None:
+        return
     unfinished: list[Table] = []
     for table in list(gateway.catalog.tables.values()):
         if table.state is TableState.DROPPING:

@@ -14,6 +14,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ...catalog.model import Catalog, PendingChange
+from ...catalog.standby import Source
+from ...catalog.store import decode
 from ...errors import Error, invariant
 from ...gateway.composed import Composed, execute
 from ...gateway.connections import SessionConnections
@@ -96,6 +98,9 @@ def redo(gateway: Gateway) -> None:
     pending = gateway.catalog.pending
     if pending is None:
         return
+    if gateway.catalog.standby is not None:
+        _settle_standby(gateway, gateway.catalog.standby, pending)
+        return
     with gateway.writing() as transactions:
         for home, texts in pending.statements:
             if last_change(gateway.instance, home) < pending.number:
@@ -107,3 +112,13 @@ def redo(gateway: Gateway) -> None:
                         )
                     note_change(writers[home], pending.number)
     gateway.catalogs.publish(replace(gateway.catalog, pending=None))
+
+
+def _settle_standby(gateway: Gateway, source: Source, pending: PendingChange) -> None:
+    """Conclude a change that the shards have, or take it back: made here, it could fill columns with other values."""
+    if all(last_change(gateway.instance, home) >= pending.number for home, _ in pending.statements):
+        settled = replace(gateway.catalog, pending=None, standby=replace(source, way_back=""))
+    else:
+        settled = decode(source.way_back.encode())
+    gateway.catalogs.keep(settled)
+    gateway.catalogs.adopt(settled)

@@ -50,7 +50,7 @@ class Runners:
     def wake(self) -> None:
         """Have a thread for each task that is unfinished, if this is the primary. Raises errors.Error."""
         with self._lock:
-            if self._closing.is_set() or not _is_primary(self._gateway):
+            if self._closing.is_set() or not self._gateway.makes_changes:
                 return
             self._threads = {number: one for number, one in self._threads.items() if one[0].is_alive()}
             for task in self._gateway.catalog.resharding.unfinished:
@@ -114,7 +114,7 @@ class _Runner:
     def _task(self) -> Task | None:
         """It as it is now; None if this thread has nothing to do for it any more."""
         task = self._gateway.catalog.resharding.task(self._number)
-        is_ours = not self._closing.is_set() and _is_primary(self._gateway)
+        is_ours = not self._closing.is_set() and self._gateway.makes_changes
         return task if is_ours and task is not None and task.stage is not Stage.ENDED else None
 
     def _take_on(self, task: Task) -> None:
@@ -211,10 +211,6 @@ class _Runner:
         elif task.stage is Stage.REVERSIBLE and not will_pass:
             changes = {"is_paused": True, "is_reversing": False, "trouble": trouble}
         tasks.update(self._gateway, task, lambda now: replace(now, **changes))
-
-
-def _is_primary(gateway: Gateway) -> bool:
-    return gateway.cluster is None or gateway.cluster.is_primary
 
 
 def _has_expired(task: Task) -> bool:

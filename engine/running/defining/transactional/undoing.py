@@ -80,9 +80,8 @@ class CatalogUndo:
                 uncommitted_of(self._gateway, transaction)
 
     def settle(self) -> None:
-        """As in `Undo`. On another node than the primary there is nothing to do."""
-        gateway = self._gateway
-        if self._is_due() and (gateway.cluster is None or gateway.cluster.is_primary):
+        """As in `Undo`. On another node than the primary, and in a standby, there is nothing to do."""
+        if self._is_due() and self._gateway.makes_changes:
             # In a context of its own: neither does a cancel stop it, nor does a statement's user own what comes back.
             contextvars.Context().run(self._settle)
 
