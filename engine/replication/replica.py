@@ -244,7 +244,7 @@ class Replica:
         if not self.journal.has_all_before(term):
             return False
         self._end_changes()  # Of who has got a lock, and looked, before all was applied here.
-        if self.gateway.catalog.prepares:
+        if self.gateway.catalog.prepares and self.gateway.catalog.standby is None:
             try:
                 self.gateway.transactions.prepared.load(self.gateway.instance)
             except LockTimeoutError:  # One of them has yet to notice.
