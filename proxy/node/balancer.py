@@ -73,7 +73,7 @@ class Balancer:
     def look(self) -> None:
         """Do what is to be done now, and wait for it."""
         settings, now_s = self._cluster.configuration(), self._clock()
-        if not self._cluster.is_primary or settings["balancing"] == "off":
+        if not self._database.gateway.makes_changes or settings["balancing"] == "off":
             self._seen, self._patience = None, Patience()
             return
         interval_s = milliseconds(settings["balancing_interval"], "balancing_interval") / 1000
