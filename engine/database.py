@@ -54,6 +54,9 @@ class Database:
         gateway.open_session = self._session_beside
         if gateway.catalog.alerts.defined and gateway.transactions.cluster_log is None:
             gateway.alerts.start()  # A node begins when it serves.
+        gateway.catalogs.on_archive = self._follow_archive
+        if gateway.catalog.archive.location:
+            self._follow_archive()
         if gateway.transactions.cluster_log is None:
             self.resume_tasks()
 
@@ -134,6 +137,11 @@ class Database:
             from .running.resharding.runner import Runners  # Late: few databases have any.
 
             self.gateway.shared(Runners).wake()
+
+    def _follow_archive(self) -> None:
+        from .backup.archiver import Archiver  # Late: few databases have an archive.
+
+        self.gateway.shared(Archiver).follow()
 
     # The parts, whose methods are what admin statements call.
 
@@ -218,6 +226,7 @@ class Database:
                     session.cancel()  # Before the first is closed, which may be what others wait for.
                 for session in self._sessions:
                     session.close()
+                self.gateway.close_archiver()
                 self.gateway.close()
 
     @property

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from .access_control import AccessControl
     from .cluster import Cluster, PrimarySession
     from .groups import Groups
+    from .merged_logs import MergedLogs
     from .permissions import Permissions
     from .server import ServerControl
     from .standby import StandbyControl
@@ -109,6 +110,10 @@ class Gateway:
         """Ends the threads that move rows; set by whoever has some."""
         self.standby: StandbyControl | None = None
         """Who follows the source, if the database was a standby when it was opened."""
+        self.merged_logs: MergedLogs | None = None
+        """Those of an embedded database, while it has an archive."""
+        self.close_archiver: Callable[[], None] = lambda: None
+        """Ends the threads that archive; set by whoever has some."""
         self._alerts: AlertWatch | None = None
         self._alerts_lock = threading.Lock()
         self.has_foreign_functions = False

@@ -23,6 +23,7 @@ from ..storage.directory import SHARDS_NAME, DataDirectory, file_error, sync_dir
 from ..transactions.transactions import Transactions
 
 if TYPE_CHECKING:
+    from ..storage.log import ShardLog
     from ..transactions.commit_log import CommitLog
 
 
@@ -45,6 +46,8 @@ class ShardFiles:
         self._instance = instance
         self._transactions = transactions
         self._catalogs = catalogs
+        self.on_log: Callable[[int, ShardLog], None] = lambda _number, _log: None
+        """Told of each log of a shard's own that was opened, before it is used."""
 
     def ensure(self, numbers: Iterable[int]) -> None:
         """Make those of these shards that the database does not have yet, and the one of reference tables, which every
@@ -96,6 +99,7 @@ class ShardFiles:
                 f'the catalog file is older than the log in "{path}", whose shard it does not have',
                 hint="A part of the directory was put back from an older copy. Restore all of it from one backup.",
             )
+        self.on_log(number, log)
         return log
 
     @contextmanager

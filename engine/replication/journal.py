@@ -19,7 +19,6 @@ from bisect import bisect
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass, field
 
 from ..errors import Error, InternalError, OperationalError
 from ..raft.core import Ready
@@ -30,6 +29,7 @@ from ..storage import interruption
 from .acknowledging import Acknowledging
 from .barriers import Barriers
 from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of
+from .ticket import Ticket
 
 OUTCOME_S = 10.0
 """How long a session waits to learn what became of its commit."""
@@ -58,28 +58,6 @@ class NotPrimaryError(OperationalError):
 
 class BaseBackupNeededError(OperationalError):
     """The files of this node cannot follow the log any more: another node has to send its own."""
-
-
-@dataclass(eq=False, slots=True)
-class _Ticket:
-    """A session that waits for its record. term: in which it was appended. may_be_early: whether it need not wait for
-    the others; is_early: it did not.
-
-    told: set when it is known what became of the record, or the session has given it up. change: what the replay needs
-    if it is committed. is_overtaken: the replay has one before it, and so has to apply this one, too.
-    """
-
-    term: int
-    committed: bool | None = None
-    change: Change | None = None
-    is_overtaken: bool = False
-    may_be_early: bool = False
-    is_early: bool = False
-    told: threading.Event = field(default_factory=threading.Event)
-
-    def tell(self, *, committed: bool) -> None:
-        self.committed = committed
-        self.told.set()
 
 
 class Journal:
@@ -119,7 +97,7 @@ class Journal:
         """Whether `take` is to return although there is nothing."""
         self._led_by: tuple[int, int | None] = (0, None)
         """The term and the leader of the last status."""
-        self._tickets: dict[int, _Ticket] = {}
+        self._tickets: dict[int, Ticket] = {}
         self._applying: dict[int, int] = {}
         """Committed records that are being applied, by sessions or the replay, and where each begins (see Change)."""
         self._todo: deque[Change] = deque()
@@ -145,6 +123,10 @@ class Journal:
         self._failure: Error | None = None
         self.size_bytes = self.size_entries = 0
         """What was committed since the log was compacted."""
+        self.clock_us: Callable[[], int] | None = None
+        """Dates records, while the database has an archive: only then are all nodes sure to read dated ones."""
+        self.archived: int | None = None
+        """While it has one, up to where the archive does not need the log."""
         self._is_closed = False
         self.settings = settings or SETTINGS
         self.driver = Driver(id_, storage, self, transport, settings=self.settings, tick_s=tick_s)
@@ -176,7 +158,7 @@ class Journal:
             placed.append(entry)
             with self._guard:
                 if record.kind in (Kind.COMMIT, Kind.CATALOG):
-                    self._tickets[entry.index] = _Ticket(entry.term)
+                    self._tickets[entry.index] = Ticket(entry.term)
                 elif record.kind is Kind.MARK:
                     self._marks.add(entry.index)  # Now: a commit that waits for nobody could overtake it.
 
@@ -188,7 +170,7 @@ class Journal:
             if self._has_loose_parts:  # Else they would be taken for parts of this record.
                 self._append(next(encode(Record(Kind.ABORT))), term, lambda _: None)
                 self._has_loose_parts = False
-            *parts, last = encode(record)
+            *parts, last = encode(record, 0 if (clock_us := self.clock_us) is None else clock_us())
             for part in parts:
                 self._append(part, term, lambda _: None)
                 self._has_loose_parts = True
@@ -253,7 +235,7 @@ class Journal:
                 outcome_known=False,
             )
 
-    def _may_be_shown(self, ticket: _Ticket, change: Change) -> bool:
+    def _may_be_shown(self, ticket: Ticket, change: Change) -> bool:
         """Wait for the MARKs before a committed record. If that takes too long, the replay gets it."""
 
         def is_decided() -> bool:
@@ -374,6 +356,12 @@ class Journal:
         """Everything up to this index is applied here."""
         with self._guard:
             return self._position()
+
+    @property
+    def committed(self) -> int:
+        """Everything up to this index is committed, as far as this node knows; all is that it has acknowledged."""
+        with self._guard:
+            return self._delivered
 
     @property
     def backlog(self) -> int:

@@ -9,6 +9,8 @@
                 checksums of everything, or which shards are read for a query (`running/reading/marked.py`)
     PART        the next bytes of a record that is too long for one entry; its last part is an entry of its own kind
 
+`_DATED` in the kind of a record's last entry says that its time (8 bytes) comes before what the kind has.
+
 Promises: a record that was encoded decodes to the same; anything else raises LogDamagedError.
 Leaves to others: what operations mean (`storage/operations.py`), the log itself (`journal.py`).
 """
@@ -31,6 +33,8 @@ it: one comes every second, and a replica that is behind would never know that i
 
 _HEAD = struct.Struct("<BB")
 _SHARD = struct.Struct("<iQ")
+_TIME = struct.Struct("<Q")
+_DATED = 0x80
 
 
 class Kind(IntEnum):
@@ -46,18 +50,22 @@ class Kind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One record. operations: of each shard, by number. data: the bytes of CATALOG, MARK, or PART."""
+    """One record. operations: of each shard, by number. data: the bytes of CATALOG, MARK, or PART.
+
+    time_us: of one that was read, when it was put into the log; 0 if that is not known.
+    """
 
     kind: Kind
     transaction: str = ""
     operations: Mapping[int, bytes] | None = None
     data: bytes = b""
+    time_us: int = 0
 
 
-def encode(record: Record) -> Iterator[bytes]:
+def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
     """The entries that say it; all but the last are parts."""
     name = record.transaction.encode("ascii")
-    pieces = [record.data]
+    pieces = [_TIME.pack(time_us), record.data] if time_us else [record.data]
     for shard, operations in (record.operations or {}).items():
         pieces += (_SHARD.pack(shard, len(operations)), operations)
     body = b"".join(pieces)
@@ -65,14 +73,14 @@ def encode(record: Record) -> Iterator[bytes]:
     while len(body) - at > PART_BYTES:
         yield _HEAD.pack(Kind.PART, len(name)) + name + body[at : at + PART_BYTES]
         at += PART_BYTES
-    yield _HEAD.pack(record.kind, len(name)) + name + body[at:]
+    yield _HEAD.pack(record.kind | _DATED if time_us else record.kind, len(name)) + name + body[at:]
 
 
 def head_of(data: bytes) -> tuple[Kind, str]:
     """The kind and the transaction of the record that an entry holds. Raises LogDamagedError."""
     try:
         number, length = _HEAD.unpack_from(data)
-        return Kind(number), data[_HEAD.size : _HEAD.size + length].decode("ascii")
+        return Kind(number & ~_DATED), data[_HEAD.size : _HEAD.size + length].decode("ascii")
     except (struct.error, ValueError) as error:
         raise unreadable(error) from None
 
@@ -83,9 +91,10 @@ def decode(data: bytes, parts: Sequence[bytes] = ()) -> Record:
     start = _HEAD.size + len(transaction)
     body = b"".join(one[start:] for one in (*parts, data))
     try:
+        time_us, at = (_TIME.unpack_from(body)[0], _TIME.size) if data[0] & _DATED else (0, 0)
         if kind in (Kind.COMMIT, Kind.OPERATIONS):
-            return Record(kind, transaction, dict(_operations(body)))
-        return Record(kind, transaction, data=body)
+            return Record(kind, transaction, dict(_operations(body, at)), time_us=time_us)
+        return Record(kind, transaction, data=body[at:], time_us=time_us)
     except (struct.error, ValueError) as error:
         raise unreadable(error) from None
 
@@ -98,8 +107,7 @@ def unreadable(error: Exception) -> LogDamagedError:
     )
 
 
-def _operations(body: bytes) -> Iterator[tuple[int, bytes]]:
-    at = 0
+def _operations(body: bytes, at: int) -> Iterator[tuple[int, bytes]]:
     while at < len(body):
         shard, length = _SHARD.unpack_from(body, at)
         at += _SHARD.size + length

@@ -43,7 +43,7 @@ COMPACT_ENTRIES = 5_000
 """The log is compacted when it has so much: a node that was killed replays it, which takes some seconds."""
 _AWAITED_PART = 8
 AWAITED_BYTES = _AWAITED_PART * COMPACT_BYTES
-"""How much the log may have for a node that is about to join: one that never does must not fill this one's memory."""
+"""How much the log may have for a node that is about to join, or for the archive: neither must fill the memory."""
 BEHIND_ENTRIES = 200
 """So many small commits are replayed in a fraction of a second."""
 _WAIT_S, _REST_S = 0.05, 0.25
@@ -321,7 +321,10 @@ class Replica:
                 if part.last_sequence > part.covered:
                     with suppress(Error):  # It is tried again; what was committed is in the log.
                         store.checkpoint()
-            journal.compact(self.covered())
+            covered, archived = self.covered(), journal.archived
+            if archived is not None and journal.size_bytes < AWAITED_BYTES:  # Else a gap costs less.
+                covered = min(covered, archived)
+            journal.compact(covered)
 
     def covered(self) -> int:
         """Up to where the files have everything, so that the log need not."""

@@ -55,7 +55,13 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
     upgrade(instance, directory, store, catalog)
     gateway = Gateway(directory, store, catalog, instance)
     try:
+        if catalog.archive.location:  # First: recovery changes something, too.
+            from ..gateway.merged_logs import MergedLogs  # Late: few databases have an archive.
+
+            MergedLogs.resume(gateway, directory.path)
         recover(gateway, directory)
+        if gateway.merged_logs is not None:
+            gateway.merged_logs.restart()
         if shards is not None and shards != gateway.catalog.default_shards and catalog.standby is None:
             gateway.catalogs.publish(
                 replace(gateway.catalog, default_shards=shards, version=gateway.catalog.version + 1)

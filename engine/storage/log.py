@@ -20,6 +20,7 @@ from zlib import crc32
 
 from ..errors import InterfaceError, LogDamagedError, LogFailedError, OperationalError, invariant
 from .directory import file_error, sync_directory
+from .log_clock import LogClock
 from .log_mark import MARK_NAME, Mark, MarkFile
 from .log_recovery import recover
 from .log_segment import (
@@ -82,6 +83,9 @@ class ShardLog:
         self._durable = segments[-1].last_sequence
         self._failure: BaseException | None = None
         self._closed = False
+        self._clock: LogClock | None = None
+        self.kept_from = 0
+        """While entries are dated: the first one that is not truncated, whoever asks for that."""
 
     @classmethod
     def open(
@@ -173,6 +177,8 @@ class ShardLog:
             self._make_room(body_bytes)
             segment = self._segments[-1]
             sequence = segment.last_sequence + 1
+            if self._clock is not None:
+                term = self._clock.next_us()
             header = EntryHeader(checksum, body_bytes, sequence, term, self._durable, kind, name)
             self._write([pack_entry_header(header, segment.seed), *parts], header.total_bytes)
             segment.add(header.total_bytes)
@@ -217,6 +223,23 @@ class ShardLog:
         )
         return next(self._read(segments, sequence, sequence))
 
+    def date_by(self, clock: LogClock) -> None:
+        """From now on entries have a time for their term, later than any here, and stay until `keep_from` says else."""
+        if (last := self.last_sequence) >= self.first_sequence:
+            clock.pass_by(self.read(last).term)
+        with self._lock:
+            self._clock, self.kept_from = clock, self._segments[0].first_sequence
+
+    def keep_from(self, sequence: int) -> None:
+        """Dated entries before this one may go."""
+        with self._lock:
+            self.kept_from = sequence
+
+    def stop_dating(self) -> None:
+        """Undo `date_by`."""
+        with self._lock:
+            self._clock = None
+
     def check_space(self) -> None:
         """Raise OperationalError, 53100, if the disk has not the space that a checkpoint of the shard may need.
 
@@ -242,6 +265,8 @@ class ShardLog:
         """
         with self._lock, self._turns.paused():
             self._check_usable()
+            if self._clock is not None:
+                before = min(before, self.kept_from)
             last = self._segments[-1]
             if last.first_sequence <= last.last_sequence < before:
                 self._begin_segment()

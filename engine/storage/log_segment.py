@@ -59,7 +59,7 @@ class EntryKind(IntEnum):
 class Entry:
     """One entry of a log.
 
-    sequence: its place; entries of a log are numbered without gaps. term: of the primary that wrote it.
+    sequence: its place; entries of a log are numbered without gaps. term: its time if the log is dated, else 0.
     transaction: whose it is, up to 64 ASCII characters. body: up to 4 GiB, for others to interpret.
     """
 

@@ -100,6 +100,10 @@ class ShardStore:
         """Find out how far the shard's file has come. Raises errors.Error."""
         self.applied = shard.last_applied(self._instance, self.number)
 
+    def begin_log_anew(self) -> None:
+        """The shard's file is a copy, and its log a new one. Raises errors.Error."""
+        shard.forget_applied(self._instance, self.number, shard.last_applied(self._instance, self.number) + 1)
+
     def _note_applied(self, sequence: int) -> None:
         self.applied = sequence
 
@@ -176,9 +180,14 @@ class ShardStore:
             return self._checkpoint()
 
     @contextmanager
-    def without_checkpoints(self) -> Iterator[None]:
-        """While the shard's file is copied: commits go on, and the file stays as it is."""
+    def without_checkpoints(self, checkpointed: Callable[[], None] | None = None) -> Iterator[None]:
+        """While the shard's file is copied: commits go on, and the file stays as it is. Raises as `checkpoint`.
+
+        checkpointed: asks for one first. If that could be written it is called, before the shard's next commit.
+        """
         with self.mutex:
+            if checkpointed is not None and self._checkpoint():
+                checkpointed()
             self._copies += 1
         try:
             yield

@@ -1,0 +1,302 @@
+"""The archive of a running database: its settings, its log, and a base backup whenever one is due.
+
+One is due when there is none, when the last is old, and when the log has a gap behind it.
+Promises: whatever fails here is told by `status`, is tried again, and keeps no commit waiting. A copy of a data
+directory does not write into the archive of the original, and a database that has gone back in time begins a timeline.
+Leaves to others: the log (`shipping.py`), the files (`base_backups.py`), statements and rights (`admin`).
+"""
+
+from __future__ import annotations
+
+import atexit
+import threading
+import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from pathlib import Path
+from typing import Any, cast
+
+from ..archive.objects import Objects, pack
+from ..archive.records import Encoder
+from ..archive.spool import Spool, remove_spools
+from ..archive.timeline import BaseBackup, Segment, Timeline, new_name
+from ..catalog.archiving import ArchiveSettings
+from ..errors import Error, NotSupportedError, OperationalError, invariant
+from ..forking import stays_here
+from ..gateway.gateway import Gateway
+from ..gateway.merged_logs import MergedLogs
+from ..replication.journal import not_primary
+from ..replication.shard_log import ClusterLog
+from ..storage import interruption
+from ..storage.interruption import CancellableLock
+from ..storage.log_clock import now_us
+from ..threads import start_thread
+from .base_backups import Backup
+from .shipping import Shipper
+from .sources import JournalSource, Source
+from .troubles import Troubles
+
+LOOK_S = 2.0
+CLOSE_S = 5.0
+"""For how long a database that is closed waits for the store."""
+_PAUSE_MAX_S = 300.0
+"""Between two tries of a base backup: each writes checkpoints."""
+_COPY = (
+    "this data directory is a copy, or was moved, and does not write into the archive of the original: "
+    "SET GLOBAL archive again to begin a timeline of its own"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """How an archive is, as one node knows it.
+
+    position, until_us: how far it goes. lag_s: for how long it may have lacked something. waiting_bytes: in this node's
+    spool. backup_us: when the last base backup ended; 0 for none. gaps: in the log behind that. error: empty for none.
+    """
+
+    location: str = ""
+    timeline: str = ""
+    is_sending: bool = False
+    position: int = 0
+    until_us: int = 0
+    lag_s: float = 0.0
+    waiting_bytes: int = 0
+    backup_us: int = 0
+    gaps: int = 0
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class _Run:
+    """The work for one timeline."""
+
+    name: str
+    timeline: Callable[[], Timeline]
+    source: Source
+    shipper: Shipper
+    troubles: Troubles
+    ended: threading.Event
+
+
+class Archiver:
+    """That of a database: `gateway.shared(Archiver)`. Safe for threads.
+
+    chores: what else is to be kept in the archive; called on the primary every few seconds, and before a base backup.
+    """
+
+    def __init__(self, gateway: Gateway) -> None:
+        stays_here(self)
+        self.chores: list[Callable[[Timeline], None]] = []
+        self._gateway = gateway
+        self._run: _Run | None = None
+        self._failure = ""
+        """Why there is no run, though there is an archive."""
+        self._is_closed = False
+        self._lock = threading.RLock()
+        self._backing_up = CancellableLock()
+        self._at_exit: Callable[[], None] = lambda: self.close()  # A forked child finds another method.
+        gateway.close_archiver = self.close
+
+    def configure(self, **fields: Any) -> None:
+        """Change settings, on the primary. Raises errors.Error.
+
+        A location, even the same one, or another key begins a timeline; its first base backup is waited for. If that
+        fails the settings hold all the same, and `status` tells.
+        """
+        self._directory()
+        before = self._gateway.catalog.archive
+        wanted = replace(before, **fields)
+        begins = bool(wanted.location) and ("location" in fields or wanted.key_file != before.key_file)
+        if begins:
+            objects = Objects.open(wanted.location, wanted.key_file)
+            objects.create()
+            fields = {**fields, "location": objects.location, "timeline": new_name(now_us())}
+        elif not wanted.location:
+            fields = {**fields, "timeline": ""}
+        if "timeline" in fields and (run := self._run) is not None and not run.shipper.is_foreign:
+            with suppress(Error):  # What the old store does not take now is given up.
+                run.shipper.flush(CLOSE_S)
+        with self._gateway.write_lock:
+            self._publish(replace(self._gateway.catalog.archive, **fields))
+        if begins and (run := self._run) is not None:
+            with self._backing_up, run.troubles.noted("base backup"):
+                if run.shipper.base is None:
+                    self._back_up(run)
+
+    def follow(self) -> None:
+        """Do as the catalog in force says. Never raises, and does not wait for a store."""
+        with self._lock:
+            settings, run = self._gateway.catalog.archive, self._run
+            if self._is_closed or (run is not None and run.name == settings.timeline):
+                return
+            self._end(0)
+            self._failure = ""
+            if run is not None and not settings.location:
+                run.source.end()
+            try:
+                remove_spools(self._directory(), but=settings.timeline)
+                if settings.location:
+                    self._begin(settings)
+            except Error as error:
+                self._failure = error.message
+
+    def timeline(self) -> Timeline:
+        """That to which the database writes. Raises errors.Error."""
+        run, settings = self._run, self._gateway.catalog.archive
+        if not settings.location:
+            raise _no_archive()
+        return _timeline_of(settings) if run is None else run.timeline()
+
+    def flush(self, timeout_s: float = 60.0) -> Segment:
+        """On the primary: return when the archive has all that was acknowledged by now. Raises errors.Error."""
+        return self._sending().shipper.flush(timeout_s)
+
+    def back_up(self, *, is_whole: bool = False) -> BaseBackup:
+        """On the primary: take a base backup. is_whole: of new pieces only. Raises errors.Error."""
+        with self._backing_up:
+            return self._back_up(self._sending(), is_whole=is_whole)
+
+    def at_rest(self) -> AbstractContextManager[int]:
+        """In an embedded database, with the write lock: while nothing commits, the position of what can be seen."""
+        source = self._sending().source
+        invariant(isinstance(source, MergedLogs), "a cluster has marks for this")
+        return cast("MergedLogs", source).at_rest()
+
+    def status(self) -> Status:
+        """How it is now. It asks no store."""
+        run, settings = self._run, self._gateway.catalog.archive
+        if run is None:
+            return Status(settings.location, settings.timeline, error=self._failure)
+        coverage, base = run.shipper.coverage, run.shipper.base
+        tip = None if coverage is None else coverage.tip
+        return Status(
+            settings.location,
+            settings.timeline,
+            is_sending=run.source.sends,
+            position=0 if tip is None else tip.last,
+            until_us=0 if tip is None else tip.until_us,
+            lag_s=run.shipper.lag_s,
+            waiting_bytes=run.shipper.spool.size_bytes,
+            backup_us=0 if base is None else base.end_us,
+            gaps=sum(after > base.start for after, _ in coverage.spans) if coverage and base else 0,
+            error=run.troubles.text,
+        )
+
+    def close(self) -> None:
+        """Send what is left, if the store takes it soon, and end. Closing twice is fine."""
+        with self._lock:
+            self._is_closed = True
+            self._end(CLOSE_S)
+
+    def _directory(self) -> Path:
+        if self._gateway.directory is None:
+            raise NotSupportedError(
+                "a database in memory has no log, and so no archive", hint="Open it with a directory."
+            )
+        return self._gateway.directory.path
+
+    def _source(self) -> Source | None:
+        log = self._gateway.transactions.cluster_log
+        return JournalSource(log.journal) if isinstance(log, ClusterLog) else self._gateway.merged_logs
+
+    def _publish(self, settings: ArchiveSettings) -> None:
+        """A timeline's spool, and the dating of the log, are there before the catalog names it."""
+        gateway, directory = self._gateway, self._directory()
+        had_source = self._run is not None
+        if settings.timeline in ("", gateway.catalog.archive.timeline):
+            gateway.catalogs.publish(replace(gateway.catalog, archive=settings))
+            return
+        source = self._run.source if self._run else self._source() or MergedLogs.begin(gateway, directory)
+        try:
+            time_us, first = source.now_us(), source.beginning()
+            spool = Spool(directory, settings.timeline)
+            spool.claim()
+            spool.add(Segment(first, first, time_us), pack(Encoder().take()))
+            gateway.catalogs.publish(replace(gateway.catalog, archive=settings))
+        except Error as error:
+            if not had_source and error.is_undone:
+                source.end()
+            raise
+
+    def _begin(self, settings: ArchiveSettings) -> None:
+        spool, source = Spool(self._directory(), settings.timeline), self._source()
+        if source is None:
+            raise OperationalError(_COPY, sqlstate="55000")
+        timeline, troubles = cache(partial(_timeline_of, settings)), Troubles()
+        shipper = Shipper(source, spool, timeline, troubles)
+        self._run = _Run(settings.timeline, timeline, source, shipper, troubles, threading.Event())
+        atexit.register(self._at_exit)
+        start_thread(self._keep, self._run, name="duckraft-archive", daemon=True)
+
+    def _end(self, timeout_s: float) -> None:
+        run, self._run = self._run, None
+        if run is not None:
+            atexit.unregister(self._at_exit)
+            run.ended.set()
+            run.shipper.close(timeout_s)
+
+    def _sending(self) -> _Run:
+        run = self._run
+        if run is None:
+            raise OperationalError(self._failure, sqlstate="55000") if self._failure else _no_archive()
+        if not run.source.sends:
+            raise not_primary("another one keeps the archive")
+        return run
+
+    def _keep(self, run: _Run) -> None:
+        """What a thread does for a run."""
+        pause_s, next_try_s = LOOK_S, 0.0
+        while not run.ended.wait(LOOK_S):
+            if not run.source.sends or run.shipper.coverage is None or run.troubles.has("send"):
+                continue
+            with run.troubles.noted("chores"):
+                self._do_chores(run)
+            if time.monotonic() < next_try_s:
+                continue
+            with self._backing_up, run.troubles.noted("base backup"):
+                if self._is_due(run):
+                    self._back_up(run)
+            pause_s = min(2 * pause_s, _PAUSE_MAX_S) if run.troubles.has("base backup") else LOOK_S
+            next_try_s = time.monotonic() + pause_s - LOOK_S
+
+    def _do_chores(self, run: _Run) -> None:
+        if run.shipper.is_foreign:
+            self.configure(location=self._gateway.catalog.archive.location)
+            return
+        for chore in self.chores:
+            chore(run.timeline())
+
+    def _is_due(self, run: _Run) -> bool:
+        base, coverage = run.shipper.base, run.shipper.coverage
+        if run.ended.is_set() or coverage is None:
+            return False
+        if base is None or not coverage.goes_on_from(base.start):
+            return True
+        return run.source.now_us() - base.end_us >= self._gateway.catalog.archive.backup_interval_s * 1e6
+
+    def _back_up(self, run: _Run, *, is_whole: bool = False) -> BaseBackup:
+        def check() -> None:
+            interruption.check()
+            if run.ended.is_set():
+                raise OperationalError("the base backup is given up with its archive", sqlstate="57P01")
+            if not run.source.sends:
+                raise not_primary("another one takes the base backup")
+
+        for chore in self.chores:
+            chore(run.timeline())
+        backup = Backup(self._gateway, run.source, run.shipper, run.timeline(), check)
+        run.shipper.base = base = backup.take(self._directory(), is_whole=is_whole)
+        return base
+
+
+def _timeline_of(settings: ArchiveSettings) -> Timeline:
+    return Timeline(Objects.open(settings.location, settings.key_file), settings.timeline)
+
+
+def _no_archive() -> OperationalError:
+    return OperationalError(
+        "the database has no archive", sqlstate="55000", hint="SET GLOBAL archive = 'a directory, or s3://…'"
+    )

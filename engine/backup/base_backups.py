@@ -1,0 +1,191 @@
+"""Base backups: the files of the shards into the archive, and out of it.
+
+A shard's file changes by checkpoints only. So one is written, and there is no other while that file is copied; commits
+go on. DuckDB leaves blocks where they are, and a piece that the backup before has is not sent again.
+Promises: a backup counts only when the archive has all its pieces, and the log that makes one moment of them. Files
+that are fetched are what was copied, or there is an error.
+Leaves to others: when one is taken (`archiver.py`), the log (`shipping.py`, `replaying.py`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import os
+import time
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import BinaryIO, TypeVar
+
+from ..archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
+from ..catalog.store import decode
+from ..errors import LogDamagedError, OperationalError
+from ..gateway.gateway import Gateway
+from ..storage import interruption
+from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
+from ..transactions.store import ShardStore
+from ..version import __version__
+from .shipping import Shipper
+from .sources import Source
+
+PIECE_BYTES = 2 << 20
+_HEADER_BYTES = 3 * 4096
+"""What a file of DuckDB has before its blocks. Each checkpoint changes it."""
+_AT_ONCE = 4
+"""Pieces that are on their way: a store far away answers slowly, and many at once."""
+PATIENCE_S = 20.0
+"""For how long a backup waits for transactions and readers that are in its way."""
+_AGAIN_S = 0.05
+_FLUSH_S = 600.0
+
+_T = TypeVar("_T")
+_R = TypeVar("_R")
+
+
+class Backup:
+    """One that is being taken. check: raises if it is to be given up."""
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        source: Source,
+        shipper: Shipper,
+        timeline: Timeline,
+        check: Callable[[], None],
+    ) -> None:
+        self._gateway = gateway
+        self._source = source
+        self._shipper = shipper
+        self._timeline = timeline
+        self._check = check
+        self._id = new_name(source.now_us())
+        self._numbers = itertools.count()
+        self._known: dict[str, Piece] = {}
+
+    def take(self, directory: Path, *, is_whole: bool = False) -> BaseBackup:
+        """Copy the database in a directory. is_whole: it builds on no earlier one. Raises errors.Error."""
+        start = self._start()
+        before = None if is_whole else self._timeline.newest_base()
+        self._known = {one.digest: one for file in (before.files if before else ()) for one in file.pieces}
+        try:
+            with self._gateway.write_lock:
+                data = (directory / CATALOG_NAME).read_bytes()
+                catalog = decode(data)
+                position = self._source.position_of_catalog(catalog)
+                stores = dict(self._gateway.transactions.stores)
+            files = tuple(
+                self._copy(stores[one.number], directory, one.file) for one in catalog.shards if one.file
+            )
+        except OSError as error:
+            raise file_error(error, f'cannot read the files of "{directory}" for a base backup') from None
+        base = BaseBackup(
+            id=self._id,
+            database_id=catalog.database_id,
+            version=__version__,
+            start=start,
+            end=max([start, position, *(file.position for file in files)]),
+            end_us=self._source.now_us(),
+            catalog=data,
+            catalog_position=position,
+            files=files,
+            new_bytes=sum(one.size_bytes for file in files for one in file.pieces if self._id in one.key),
+        )
+        if not self._has_log_from(start):
+            raise _busy("the log has got a gap meanwhile")
+        self._timeline.add_base(base)
+        return base
+
+    def _start(self) -> int:
+        for _ in self._tries():
+            if self._has_log_from(start := self._source.start()):
+                return start
+        raise _busy("a transaction is still open that has written before the archive's log begins")
+
+    def _has_log_from(self, position: int) -> bool:
+        self._shipper.flush(_FLUSH_S)
+        self._check()
+        return self._shipper.coverage is not None and self._shipper.coverage.goes_on_from(position)
+
+    def _copy(self, store: ShardStore, directory: Path, name: str) -> ShardFile:
+        positions: list[int] = []
+        for _ in self._tries():
+            with store.without_checkpoints(lambda: positions.append(self._source.position_of(store))):
+                if positions:
+                    with (directory / name).open("rb") as file:
+                        pieces = tuple(in_parallel(self._send, self._read(file)))
+                    return ShardFile(store.number, name, positions[0], pieces)
+        raise _busy(f'"{name}" cannot be written while somebody reads rows of it that were changed since')
+
+    def _read(self, file: BinaryIO) -> Iterator[bytes]:
+        """A load may add blocks meanwhile, of which the checkpoint knows nothing."""
+        size_bytes = os.fstat(file.fileno()).st_size
+        yield file.read(_HEADER_BYTES)
+        for at in range(_HEADER_BYTES, size_bytes, PIECE_BYTES):
+            self._check()
+            yield file.read(min(PIECE_BYTES, size_bytes - at))
+
+    def _send(self, data: bytes) -> Piece:
+        digest = hashlib.sha256(data).hexdigest()
+        piece = self._known.get(digest)
+        if piece is None:
+            piece = Piece(
+                f"{self._timeline.name}/{BLOCKS}/{self._id}/{next(self._numbers)}", digest, len(data)
+            )
+            self._timeline.objects.put(piece.key, data)
+        return piece
+
+    def _tries(self) -> Iterator[None]:
+        ends_at = time.monotonic() + PATIENCE_S
+        while time.monotonic() < ends_at:
+            self._check()
+            yield
+            time.sleep(_AGAIN_S)
+
+
+def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
+    """Write the shards' files of a backup into a new data directory, durably. Raises errors.Error."""
+
+    def get(piece: Piece) -> bytes:
+        data = timeline.objects.get(piece.key)
+        if hashlib.sha256(data).hexdigest() != piece.digest:
+            raise LogDamagedError(
+                f'"{piece.key}" in the archive "{timeline.objects.location}" is not what the backup has put there',
+                hint="Restore from another base backup; SHOW BACKUPS tells which there are.",
+            )
+        return data
+
+    for one in base.files:
+        path = directory / SHARDS_NAME / Path(one.name).name
+        try:
+            with path.open("xb") as file, closing(in_parallel(get, one.pieces)) as pieces:
+                for data in pieces:
+                    interruption.check()
+                    file.write(data)
+                file.flush()
+                os.fsync(file.fileno())
+        except OSError as error:
+            raise file_error(error, f'cannot write "{path}"') from None
+
+
+def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, None, None]:
+    """What `work` makes of each, in their order. Only a few are in memory at a time."""
+    with ThreadPoolExecutor(_AT_ONCE, "duckraft-archive-piece") as pool:
+        under_way: deque[Future[_R]] = deque()
+        for item in items:
+            under_way.append(pool.submit(work, item))
+            if len(under_way) >= _AT_ONCE:
+                yield under_way.popleft().result()
+        while under_way:
+            yield under_way.popleft().result()
+
+
+def _busy(why: str) -> OperationalError:
+    return OperationalError(
+        f"no base backup can be taken now: {why}",
+        sqlstate="55006",
+        hint="Try again later. SHOW TRANSACTIONS lists what is open.",
+        retryable=True,
+    )

@@ -1,0 +1,169 @@
+"""The files of a base backup in a directory of their own, where they follow the archive's log.
+
+Promises: each commit is run once on each of its shards: a file says how far it was when it was copied. From the end of
+the backup on, what has been applied is a state that a crash of the database could have left.
+Leaves to others: which changes (`restoring.py`), and finishing what such a crash leaves half done: opening does that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from ..archive.changes import CatalogChange, Change, Commit
+from ..archive.timeline import BaseBackup, Timeline
+from ..catalog.model import Catalog
+from ..catalog.store import MemoryCatalogStore, decode
+from ..errors import Error, LogDamagedError, OperationalError
+from ..gateway.gateway import Gateway
+from ..gateway.instance import open_instance
+from ..replication.following import follow
+from ..running.defining.recovery import attach_shards
+from ..shards.names import use_shard
+from ..storage import duck, interruption, operations, settings
+from ..storage.directory import DataDirectory
+from ..transactions.store import CHECKPOINT_BYTES
+from .base_backups import fetch
+
+TOGETHER = 256
+TOGETHER_BYTES = 16 << 20
+"""So many commits, or so much of them, are made one transaction of DuckDB on each shard."""
+
+
+class Replayed:
+    """Open until `close`. Also a context manager. One thread uses it.
+
+    gateway: has the shards attached, and the types and macros that their logs may name. It logs nothing, and has no
+    catalog file. commits: how many were applied.
+    """
+
+    def __init__(self, gateway: Gateway, base: BaseBackup) -> None:
+        """Use `open`."""
+        self.gateway = gateway
+        self.commits = 0
+        self._positions = {file.number: file.position for file in base.files}
+        self._catalog_position = base.catalog_position
+        self._connections: dict[int, duck.Connection] = {}
+        self._unwritten_bytes = 0
+
+    @classmethod
+    def open(
+        cls,
+        timeline: Timeline,
+        base: BaseBackup,
+        path: Path,
+        threads: int | None = None,
+        memory_limit: str | None = None,
+    ) -> Replayed:
+        """Fetch the files into a new or empty directory, and attach them. Raises errors.Error."""
+        store = MemoryCatalogStore()
+        store.create(catalog_in(base.catalog))
+        with ExitStack() as undo:
+            directory = undo.enter_context(DataDirectory.open(path, create=True))
+            fetch(timeline, base, directory.path)
+            instance = open_instance(threads, memory_limit)
+            undo.callback(instance.close)
+            gateway = Gateway(directory, store, store.load(), instance)
+            undo.pop_all()
+            undo.callback(gateway.close)
+            for file in base.files:
+                if (log := gateway.shard_files.open_log(file.number, create=True)) is not None:
+                    log.close()
+            attach_shards(gateway, directory)
+            for one in gateway.transactions.stores.values():
+                one.begin_log_anew()
+            undo.pop_all()
+        return cls(gateway, base)
+
+    def apply(self, changes: Iterable[Change]) -> None:
+        """Apply the next changes, as far as the files lack them. Raises errors.Error."""
+        commits: list[Commit] = []
+        size_bytes = 0
+        for change in changes:
+            if isinstance(change, Commit):
+                commits.append(change)
+                size_bytes += change.size_bytes
+            if isinstance(change, CatalogChange) or len(commits) >= TOGETHER or size_bytes >= TOGETHER_BYTES:
+                self._commit(commits)
+                commits, size_bytes = [], 0
+            if isinstance(change, CatalogChange) and change.position > self._catalog_position:
+                follow(self.gateway, catalog_in(change.data), lambda: None, is_shown=False)
+                self._catalog_position = change.position
+        self._commit(commits)
+
+    def checkpoint(self) -> None:
+        """Bring all that was applied into the files. Raises errors.Error."""
+        self.gateway.transactions.checkpoint()
+        self._unwritten_bytes = 0
+
+    def close(self) -> None:
+        """Give the directory up."""
+        for connection in self._connections.values():
+            connection.close()
+        self.gateway.close()
+
+    def __enter__(self) -> Replayed:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _commit(self, commits: Sequence[Commit]) -> None:
+        by_shard: dict[int, list[Commit]] = {}
+        for commit in commits:
+            for number in commit.shards:
+                if commit.position > self._positions.get(number, 0):
+                    by_shard.setdefault(number, []).append(commit)
+            self._unwritten_bytes += commit.size_bytes
+        for number, lacking in by_shard.items():
+            try:
+                self._run(number, lacking)
+            except Error:
+                # DuckDB cannot do everything in one transaction that it did in several.
+                for commit in lacking:
+                    self._run_alone(number, commit)
+        self.commits += len(commits)
+        if self._unwritten_bytes >= 4 * CHECKPOINT_BYTES:
+            with suppress(OperationalError):  # It only saves memory.
+                self.checkpoint()
+
+    def _run_alone(self, number: int, commit: Commit) -> None:
+        try:
+            self._run(number, [commit])
+        except Error as error:
+            if error.sqlstate[:2] in ("53", "57", "58"):  # No room, cancelled, the disk.
+                raise
+            raise LogDamagedError(
+                f"the commit at position {commit.position} cannot be run again on shard {number}: {error.message}",
+                hint="Restore to a moment before it, or from a later base backup.",
+            ) from error
+
+    def _run(self, number: int, commits: Sequence[Commit]) -> None:
+        interruption.check()
+        connection = self._connections.get(number)
+        if connection is None:
+            connection = self._connections[number] = self.gateway.instance.cursor()
+            settings.settle(connection)
+            use_shard(connection, number)
+        parts = (data for commit in commits for shard, data in commit.parts if shard == number)
+        try:
+            duck.execute(connection, "BEGIN")
+            for operation in operations.joined(one for data in parts for one in operations.decode(data)):
+                operations.apply(connection, operation)
+            duck.execute(connection, "COMMIT")
+        except Error:
+            self._connections.pop(number).close()
+            raise
+        self._positions[number] = commits[-1].position
+
+
+def catalog_in(data: bytes) -> Catalog:
+    """The catalog that an archive has in these bytes. Raises LogDamagedError."""
+    try:
+        return decode(data)
+    except ValueError as error:
+        raise LogDamagedError(
+            f"a catalog in the archive cannot be read: {error}",
+            hint="Use the version of duckraft that wrote the archive, or a later one.",
+        ) from None

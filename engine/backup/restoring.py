@@ -1,0 +1,261 @@
+"""A database as it was at some moment, out of its archive and into a new directory.
+
+Promises: it has all that was acknowledged before the moment, and nothing that began behind it. A moment that the
+archive does not have is refused, never taken for a near one. The directory becomes a database as a whole, or stays
+empty; its archive is off, so that a trial does not write into the one that it came from.
+Leaves to others: running the log (`replaying.py`), making a cluster of the directory.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from ..archive.changes import Change, Changes, Commit
+from ..archive.objects import Objects
+from ..archive.timeline import BaseBackup, Segment, Timeline, shown, timelines
+from ..catalog.store import CatalogStore
+from ..errors import DataError, OperationalError
+from ..storage.directory import SHARDS_NAME, file_error, sync_directory
+from .replaying import Replayed
+from .shipping import IDLE_S
+
+_WRONG_KEY = "F0000"
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """Up to which time, or position, changes are wanted, that one included. With neither: all that there are."""
+
+    time_us: int | None = None
+    position: int | None = None
+
+    def has(self, position: int, time_us: int) -> bool:
+        """Whether what is at this position and time is wanted."""
+        return (self.time_us is None or time_us <= self.time_us) and (
+            self.position is None or position <= self.position
+        )
+
+    def is_reached(self, position: int, until_us: int) -> bool:
+        """Whether a log that goes so far has all that is wanted."""
+        return (self.time_us is None or until_us >= self.time_us) and (
+            self.position is None or position >= self.position
+        )
+
+    def __str__(self) -> str:
+        if self.time_us is not None:
+            return shown(self.time_us)
+        return "the latest moment" if self.position is None else f"position {self.position}"
+
+
+LATEST = Target()
+
+
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """position, time_us: of the state. resume: as of a `Commit`. commits: how many the log has brought."""
+
+    position: int
+    time_us: int
+    resume: int
+    commits: int
+
+
+@dataclass(frozen=True, slots=True)
+class _Span:
+    """The moments to which a base backup can be brought."""
+
+    timeline: Timeline
+    base: BaseBackup
+    reach: Segment
+
+
+def choose(objects: Objects, target: Target, timeline: str | None = None) -> tuple[Timeline, BaseBackup]:
+    """The latest base backup from which a target can be reached. Raises errors.Error."""
+    histories = _histories(objects, timeline)
+    spans = [span for one, bases in histories if (span := _span(one, bases, target)) is not None]
+    if not spans:
+        raise _not_there(objects, histories, target)
+    last = spans[-1]
+    if target.time_us is None:  # One that had ended when the last began is its past.
+        spans = [one for one in spans if not _is_past(one, last, histories)]
+    if len(spans) > 1:
+        raise DataError(
+            f'the archive "{objects.location}" has several timelines for {target}',
+            sqlstate="22023",
+            detail=_told(spans),
+            hint="Several databases have written to it. Name the timeline.",
+        )
+    return last.timeline, last.base
+
+
+def position_of(objects: Objects, transaction: str, timeline: str | None = None) -> tuple[Timeline, int]:
+    """Where the commit of a transaction is. Raises errors.Error."""
+    begun_us = 0
+    with suppress(ValueError):
+        begun_us = int(transaction.partition("-")[0], 16) // 1000
+    for one, bases in reversed(_histories(objects, timeline)):
+        base = next((base for base in reversed(bases) if base.end_us <= begun_us), bases[0])
+        with Changes(one, base.start) as changes:
+            for change in changes.read():
+                if isinstance(change, Commit) and change.transaction == transaction:
+                    return one, change.position
+    raise DataError(
+        f'the archive "{objects.location}" has no commit of the transaction "{transaction}"',
+        sqlstate="22023",
+        hint="SHOW COMMITS lists them.",
+    )
+
+
+def restore(
+    timeline: Timeline,
+    base: BaseBackup,
+    path: Path,
+    target: Target = LATEST,
+    *,
+    threads: int | None = None,
+    memory_limit: str | None = None,
+) -> Restored:
+    """Make the directory of an embedded database, which is missing or empty. Raises errors.Error."""
+    was_there = _check_is_free(path)
+    try:
+        with Replayed.open(timeline, base, path, threads, memory_limit) as replayed:
+            with Changes(timeline, base.start, replayed.gateway.scratch.path) as changes:
+                cut = _Cut(changes, base, target)
+                replayed.apply(cut)
+            replayed.checkpoint()
+            catalog = replayed.gateway.catalog
+            try:
+                sync_directory(path / SHARDS_NAME)
+            except OSError as error:
+                raise file_error(error, f'cannot make "{path}" durable') from None
+            off = replace(catalog.archive, location="", timeline="")
+            # Last: now it is a database.
+            CatalogStore(path).create(replace(catalog, archive=off, position=0, standby=None))
+    except BaseException:
+        _clear(path, was_there)
+        raise
+    return Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
+
+
+class _Cut:
+    """The changes that bring a base backup to a target. Its fields are those of `Restored`, once they are read."""
+
+    def __init__(self, changes: Changes, base: BaseBackup, target: Target) -> None:
+        self.position, self.time_us, self.resume = base.start, base.end_us, base.start
+        self._changes = changes
+        self._base = base
+        self._target = target
+
+    def __iter__(self) -> Iterator[Change]:
+        changes, base, target = self._changes, self._base, self._target
+
+        def is_enough() -> bool:
+            return changes.position >= base.end and target.is_reached(changes.position, changes.until_us)
+
+        for change in changes.read(until=None if target == LATEST else is_enough):
+            if change.position > base.end and not target.has(change.position, change.time_us):
+                return
+            self.position, self.resume = change.position, change.resume
+            self.time_us = max(self.time_us, change.time_us)
+            yield change
+        if not is_enough():
+            raise OperationalError(
+                f"the log in the archive ends at position {changes.position}, before {target}",
+                sqlstate="58P01",
+                hint="A part of it has gone. SHOW BACKUPS tells which moments there are.",
+            )
+        if target == LATEST:
+            self.position, self.resume = changes.position, changes.resume
+            self.time_us = max(self.time_us, changes.until_us)
+
+
+_Histories = Sequence[tuple[Timeline, Sequence[BaseBackup]]]
+
+
+def _histories(objects: Objects, name: str | None) -> _Histories:
+    """The timelines that have a base backup, oldest first. Earlier ones may have another key."""
+    found = [one for one in timelines(objects) if name in (None, one.name)]
+    histories = []
+    for one in found:
+        try:
+            histories += [(one, bases)] if (bases := one.bases()) else []
+        except OperationalError as error:
+            if error.sqlstate != _WRONG_KEY or one is found[-1]:
+                raise
+    if not histories:
+        raise OperationalError(
+            f'the archive "{objects.location}" has no base backup'
+            + (f' in a timeline "{name}"' if name else ""),
+            sqlstate="58P01",
+            hint="Check the location. In the database, SHOW ARCHIVE tells what is wrong, and BACKUP takes one.",
+        )
+    return histories
+
+
+def _span(timeline: Timeline, bases: Sequence[BaseBackup], target: Target) -> _Span | None:
+    base = next((base for base in reversed(bases) if target.has(base.end, base.end_us)), None)
+    reach = None if base is None else timeline.reach(base)
+    if base is None or reach is None or not target.is_reached(reach.last, reach.until_us):
+        return None
+    return _Span(timeline, base, reach)
+
+
+def _is_past(one: _Span, last: _Span, histories: _Histories) -> bool:
+    if one is last or one.base.database_id != last.base.database_id:
+        return False
+    began_us = next(bases[0].end_us for timeline, bases in histories if timeline is last.timeline)
+    return one.reach.until_us < max(began_us, last.reach.until_us - 2 * IDLE_S * 1e6)
+
+
+def _not_there(objects: Objects, histories: _Histories, target: Target) -> DataError:
+    spans: list[_Span] = []
+    for timeline, bases in histories:
+        for base in bases:
+            is_within = spans and spans[-1].timeline is timeline and base.start <= spans[-1].reach.last
+            if not is_within and (reach := timeline.reach(base)) is not None:
+                spans.append(_Span(timeline, base, reach))
+    return DataError(
+        f'the archive "{objects.location}" does not have {target}',
+        sqlstate="22023",
+        detail=_told(spans),
+        hint="Take a moment that it has. Without any, all is restored that it has.",
+    )
+
+
+def _told(spans: Sequence[_Span]) -> str:
+    return "\n".join(
+        f"Timeline {one.timeline.name} goes from {shown(one.base.end_us)} to {shown(one.reach.until_us)}."
+        for one in spans
+    )
+
+
+def _check_is_free(path: Path) -> bool:
+    """Whether there is an empty directory; raises if there is anything else."""
+    try:
+        if not path.exists():
+            return False
+        if path.is_dir() and not any(path.iterdir()):
+            return True
+    except OSError as error:
+        raise file_error(error, f'cannot look at "{path}"') from None
+    raise OperationalError(
+        f'"{path}" is there already, and is no empty directory',
+        sqlstate="58P02",
+        hint="Nothing is restored over anything. Name a new directory.",
+    )
+
+
+def _clear(path: Path, was_there: bool) -> None:
+    """The directory itself may be where a disk is mounted."""
+    with suppress(OSError):
+        for entry in path.iterdir():
+            if entry.is_dir():
+                shutil.rmtree(entry)
+            else:
+                entry.unlink()
+        if not was_there:
+            path.rmdir()

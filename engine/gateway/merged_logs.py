@@ -1,0 +1,227 @@
+"""The logs of an embedded database's shards, and the changes of its catalog, as the one log that an archive has.
+
+Each entry gets a time from one clock, which is its position. A commit gets it while it holds all its shards, so the
+order of the times is that in which everything became visible. Catalogs wait in files, by their times, as entries do in
+logs.
+Promises: only what is durable is given out, and all that has an earlier time comes before it, also after a crash. What
+was not released is kept.
+Leaves to others: what becomes of the records (`backup/shipping.py`).
+"""
+
+from __future__ import annotations
+
+import heapq
+import shutil
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..archive.records import Kind, Record, Stretch
+from ..archive.spool import FOLDER, Spool
+from ..catalog.model import Catalog
+from ..catalog.store import encode
+from ..errors import Error
+from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
+from ..storage.log import EntryKind, ShardLog
+from ..storage.log_clock import LogClock
+from ..transactions import records
+
+if TYPE_CHECKING:
+    from ..transactions.store import ShardStore
+    from .gateway import Gateway
+
+
+class MergedLogs:
+    """Those of a database from `begin` or `resume` until `end`. One thread at a time reads and releases."""
+
+    sends = True
+    """There is no other node that could."""
+
+    def __init__(self, gateway: Gateway, directory: Path) -> None:
+        """Use `begin` or `resume`."""
+        self._gateway = gateway
+        self._directory = directory
+        self._folder = directory / FOLDER / "catalogs"
+        self._clock = LogClock()
+        self._logs: dict[int, ShardLog] = {}
+        self._resumed_at = 0
+        self._read_to: dict[int, int] = {}
+        """By shard, the last entry that the last stretch had."""
+        self._lock = threading.Lock()
+        """Held from when a catalog gets its time until it is among those below."""
+        self._catalogs: list[Record] = []
+        gateway.shard_files.on_log = self._take
+        gateway.catalogs.saving = self._saving
+        gateway.merged_logs = self
+
+    @classmethod
+    def begin(cls, gateway: Gateway, directory: Path) -> MergedLogs:
+        """Begin with what an open database does next. The caller holds its write lock."""
+        merged = cls(gateway, directory)
+        shutil.rmtree(merged._folder, ignore_errors=True)
+        for number, store in gateway.transactions.stores.items():
+            if isinstance(store.log, ShardLog):
+                merged._take(number, store.log)
+        return merged
+
+    @classmethod
+    def resume(cls, gateway: Gateway, directory: Path) -> None:
+        """Go on in a database that is being opened, before its shards are, unless it is a copy. Raises errors.Error."""
+        spool = Spool(directory, gateway.catalog.archive.timeline)
+        if spool.is_original and spool.newest is not None:
+            merged = cls(gateway, directory)
+            merged._resumed_at = spool.newest.last
+            merged._clock.pass_by(spool.newest.last)
+            merged._load_catalogs()
+
+    def end(self) -> None:
+        """Keep nothing any more."""
+        self._gateway.shard_files.on_log = lambda _number, _log: None
+        self._gateway.catalogs.saving = nullcontext
+        self._gateway.merged_logs = None
+        for log in self._logs.values():
+            log.stop_dating()
+        shutil.rmtree(self._folder, ignore_errors=True)
+
+    def restart(self) -> None:
+        """The database is open: what was not committed before never will be."""
+        with self._lock:
+            self._catalogs.append((self._clock.next_us(), 0, Kind.RESTART, "", ()))
+
+    def now_us(self) -> int:
+        """A time behind that of all records so far."""
+        return self._clock.next_us()
+
+    def beginning(self) -> int:
+        """The position behind which a timeline begins that is made now."""
+        return self._clock.next_us()
+
+    def has_had(self, position: int) -> bool:
+        """Whether a position that an archive had when the database was opened can be of this database."""
+        return position <= self._resumed_at
+
+    def waiting_bytes(self, _after: int) -> int:
+        """Nothing waits for another node."""
+        return 0
+
+    @contextmanager
+    def at_rest(self) -> Iterator[int]:
+        """While no commit is made, the position of what can be seen. The caller holds the write lock."""
+        with ExitStack() as held:
+            for _, store in sorted(self._gateway.transactions.stores.items()):
+                held.enter_context(store.mutex)
+            yield self._clock.next_us()
+
+    def stretch(self, after: int) -> Stretch:
+        """The records behind a position, up to now. Raises errors.Error, also while they are read."""
+        with self._lock:
+            last = self._clock.next_us()
+            catalogs = [one for one in self._catalogs if one[0] > after]
+        self._read_to = {}
+        logs = [self._records(number, log, after, last) for number, log in list(self._logs.items())]
+        return Stretch(after, last, last, heapq.merge(catalogs, *logs))
+
+    def release(self, position: int) -> None:
+        """All records of the last stretch, which ended at a position, are kept elsewhere."""
+        for number, sequence in self._read_to.items():
+            self._logs[number].keep_from(sequence + 1)
+        with self._lock:
+            released = [one[0] for one in self._catalogs if one[0] <= position]
+            del self._catalogs[: len(released)]
+        for time_us in released:
+            with suppress(OSError):
+                self._file(time_us).unlink()
+
+    def start(self) -> int:
+        """A position behind which are all records of the transactions that have not ended. Raises errors.Error."""
+        found = self._clock.next_us()
+        for number, store in list(self._gateway.transactions.stores.items()):
+            with store.mutex:  # Its log is not truncated meanwhile.
+                first = min(list(store.keep_from.values()), default=None)
+                if first is not None and first <= self._logs[number].last_sequence:
+                    found = min(found, max(self._logs[number].read(first).term - 1, 0))
+        return found
+
+    def position_of(self, _store: ShardStore) -> int:
+        """Up to where a shard has all commits, and no others. The caller holds its mutex."""
+        return self._clock.next_us()
+
+    def position_of_catalog(self, _catalog: Catalog) -> int:
+        """The same for the catalog that was saved last. The caller holds the write lock."""
+        return self._clock.next_us()
+
+    def _take(self, number: int, log: ShardLog) -> None:
+        # Among them before it has a dated entry; and one that is being made may take the place of one that failed.
+        with self._lock:
+            log.date_by(self._clock)
+            self._logs[number] = log
+
+    def _records(self, number: int, log: ShardLog, after: int, last: int) -> Iterator[Record]:
+        """Whoever has got an earlier time than `last` had the log's lock then, so the log has his entry."""
+        first, end = log.kept_from, log.last_sequence
+        if end < first:
+            return
+        log.sync(end)
+        for entry in log.entries(first - 1):
+            time_us, kind = entry.term, entry.kind
+            if time_us > last:
+                end = entry.sequence - 1
+                break
+            if time_us <= after or kind is EntryKind.COMMIT_PREPARED:  # The deciding shard's entry says it.
+                continue
+            if kind is EntryKind.COMMIT:
+                parts = ((number, records.decode_commit(entry.body).operations),)
+                yield time_us, time_us, Kind.COMMIT, entry.transaction, parts
+            elif kind is EntryKind.ABORT:
+                yield time_us, time_us, Kind.ABORT, entry.transaction, ()
+            else:
+                body = (
+                    records.decode_prepare(entry.body).operations if kind is EntryKind.PREPARE else entry.body
+                )
+                yield time_us, time_us, Kind.OPERATIONS, entry.transaction, ((number, body),)
+        self._read_to[number] = end
+
+    @contextmanager
+    def _saving(self, catalog: Catalog) -> Iterator[None]:
+        """Its copy is durable first: one that a crash has kept from the catalog file is known by being the last."""
+        data = encode(catalog)
+        with self._lock:
+            time_us = self._clock.next_us()
+            try:
+                self._write(time_us, data)
+                yield
+            except BaseException as error:
+                if isinstance(error, Error) and not error.outcome_known:
+                    raise  # None is saved any more; the next opening finds out.
+                with suppress(OSError):
+                    self._file(time_us).unlink()
+                    sync_directory(self._folder)
+                raise
+            self._catalogs.append((time_us, time_us, Kind.CATALOG, "", ((0, data),)))
+
+    def _write(self, time_us: int, data: bytes) -> None:
+        try:
+            if not self._folder.exists():
+                self._folder.mkdir(0o700)
+                sync_directory(self._folder.parent)
+            write_durably(self._file(time_us), data, 0o600)
+            sync_directory(self._folder)
+        except OSError as error:
+            raise file_error(error, f'cannot keep the catalog for the archive in "{self._folder}"') from None
+
+    def _load_catalogs(self) -> None:
+        try:
+            times = sorted(int(path.name) for path in self._folder.glob("[0-9]*"))
+            kept = [(time_us, self._file(time_us).read_bytes()) for time_us in times]
+            if kept and kept[-1][1] != (self._directory / CATALOG_NAME).read_bytes():
+                self._file(kept.pop()[0]).unlink()
+                sync_directory(self._folder)
+        except OSError as error:
+            raise file_error(error, f'cannot read "{self._folder}"') from None
+        self._clock.pass_by(max(times, default=0))
+        self._catalogs = [(time_us, time_us, Kind.CATALOG, "", ((0, data),)) for time_us, data in kept]
+
+    def _file(self, time_us: int) -> Path:
+        return self._folder / f"{time_us:020}"
