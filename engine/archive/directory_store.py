@@ -79,11 +79,16 @@ class DirectoryStore:
     def delete(self, keys: Sequence[str]) -> None:
         with self._failing("cannot delete in", ""):
             self._check_is_there()
+        folders = set()
         for key in keys:
+            path = self._root / key
             with self._failing("cannot delete", key), suppress(FileNotFoundError, NotADirectoryError):
-                (self._root / key).unlink()
+                is_folder = path.is_dir()  # A crash may have left an empty one.
+                folders.add(path if is_folder else path.parent)
+                if not is_folder:
+                    path.unlink()
         with self._failing("cannot delete in", ""), self._folders:
-            for folder in {(self._root / key).parent for key in keys}:
+            for folder in folders:
                 sync_directory(self._prune(folder))
 
     def _prune(self, folder: Path) -> Path:
