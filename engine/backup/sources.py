@@ -16,7 +16,6 @@ from ..errors import OperationalError
 from ..raft.messages import Entry, EntryKind
 from ..replication import records
 from ..replication.journal import Journal
-from ..storage.log_clock import LogClock
 from ..transactions.store import ShardStore
 
 _CONFIRM_S = 1.0
@@ -66,8 +65,7 @@ class JournalSource:
 
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
-        self._clock = LogClock()
-        journal.clock_us, journal.archived = self.now_us, 0
+        journal.archived = 0
 
     @property
     def sends(self) -> bool:
@@ -77,7 +75,7 @@ class JournalSource:
 
     def now_us(self) -> int:
         """As of `Source`."""
-        return self._clock.next_us()
+        return self._journal.clock.next_us()
 
     def beginning(self) -> int:
         """As of `Source`."""
@@ -126,7 +124,7 @@ class JournalSource:
 
     def end(self) -> None:
         """As of `Source`."""
-        self._journal.clock_us = self._journal.archived = None
+        self._journal.archived = None
 
 
 def _ends_record(entry: Entry) -> bool:

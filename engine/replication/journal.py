@@ -26,9 +26,10 @@ from ..raft.driver import TICK_S, Driver, Status, Storage, Transport
 from ..raft.messages import Entry, EntryKind, Snapshot
 from ..raft.state import Reason, Refused, Settings
 from ..storage import interruption
+from ..storage.log_clock import LogClock
 from .acknowledging import Acknowledging
 from .barriers import Barriers
-from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of
+from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of, time_of
 from .ticket import Ticket
 
 OUTCOME_S = 10.0
@@ -75,6 +76,7 @@ class Journal:
         settings: Settings | None = None,
         tick_s: float = TICK_S,
         on_status: Callable[[Status], None] = lambda _: None,
+        clock: LogClock | None = None,
     ) -> None:
         self.acknowledging = Acknowledging()
         self._on_status = on_status
@@ -123,10 +125,9 @@ class Journal:
         self._failure: Error | None = None
         self.size_bytes = self.size_entries = 0
         """What was committed since the log was compacted."""
-        self.clock_us: Callable[[], int] | None = None
-        """Dates records, while the database has an archive: only then are all nodes sure to read dated ones."""
+        self.clock = clock or LogClock()
         self.archived: int | None = None
-        """While it has one, up to where the archive does not need the log."""
+        """Up to where an archive does not need the log. Records are dated only if there is one: all nodes read them."""
         self._is_closed = False
         self.settings = settings or SETTINGS
         self.driver = Driver(id_, storage, self, transport, settings=self.settings, tick_s=tick_s)
@@ -170,7 +171,7 @@ class Journal:
             if self._has_loose_parts:  # Else they would be taken for parts of this record.
                 self._append(next(encode(Record(Kind.ABORT))), term, lambda _: None)
                 self._has_loose_parts = False
-            *parts, last = encode(record, 0 if (clock_us := self.clock_us) is None else clock_us())
+            *parts, last = encode(record, 0 if self.archived is None else self.clock.next_us())
             for part in parts:
                 self._append(part, term, lambda _: None)
                 self._has_loose_parts = True
@@ -499,6 +500,8 @@ class Journal:
         if kind is Kind.PART:
             self._parts.append(entry)
             return
+        if time_us := time_of(entry.data):
+            self.clock.pass_by(time_us)
         begins_at = self._parts[0].index if self._parts else entry.index
         parts = tuple(part.data for part in self._parts)
         self._parts.clear()

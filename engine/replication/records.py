@@ -9,7 +9,7 @@
                 checksums of everything, or which shards are read for a query (`running/reading/marked.py`)
     PART        the next bytes of a record that is too long for one entry; its last part is an entry of its own kind
 
-`_DATED` in the kind of a record's last entry says that its time (8 bytes) comes before what the kind has.
+`_DATED` in the kind of a record's last entry says that the record's time (8 bytes) follows the name there.
 
 Promises: a record that was encoded decodes to the same; anything else raises LogDamagedError.
 Leaves to others: what operations mean (`storage/operations.py`), the log itself (`journal.py`).
@@ -65,7 +65,7 @@ class Record:
 def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
     """The entries that say it; all but the last are parts."""
     name = record.transaction.encode("ascii")
-    pieces = [_TIME.pack(time_us), record.data] if time_us else [record.data]
+    pieces = [record.data]
     for shard, operations in (record.operations or {}).items():
         pieces += (_SHARD.pack(shard, len(operations)), operations)
     body = b"".join(pieces)
@@ -73,7 +73,10 @@ def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
     while len(body) - at > PART_BYTES:
         yield _HEAD.pack(Kind.PART, len(name)) + name + body[at : at + PART_BYTES]
         at += PART_BYTES
-    yield _HEAD.pack(record.kind | _DATED if time_us else record.kind, len(name)) + name + body[at:]
+    if time_us:
+        yield _HEAD.pack(record.kind | _DATED, len(name)) + name + _TIME.pack(time_us) + body[at:]
+    else:
+        yield _HEAD.pack(record.kind, len(name)) + name + body[at:]
 
 
 def head_of(data: bytes) -> tuple[Kind, str]:
@@ -85,16 +88,24 @@ def head_of(data: bytes) -> tuple[Kind, str]:
         raise unreadable(error) from None
 
 
+def time_of(data: bytes) -> int:
+    """The time in an entry whose head can be read, in microseconds since 1970; 0 if it has none."""
+    if not data[0] & _DATED:
+        return 0
+    start = _HEAD.size + data[1]
+    return int.from_bytes(data[start : start + _TIME.size], "little")
+
+
 def decode(data: bytes, parts: Sequence[bytes] = ()) -> Record:
     """The record that an entry ends. parts: the entries of the parts before it. Raises LogDamagedError."""
     kind, transaction = head_of(data)
     start = _HEAD.size + len(transaction)
-    body = b"".join(one[start:] for one in (*parts, data))
+    time_us = time_of(data)
+    body = b"".join([*(one[start:] for one in parts), data[start + _TIME.size if time_us else start :]])
     try:
-        time_us, at = (_TIME.unpack_from(body)[0], _TIME.size) if data[0] & _DATED else (0, 0)
         if kind in (Kind.COMMIT, Kind.OPERATIONS):
-            return Record(kind, transaction, dict(_operations(body, at)), time_us=time_us)
-        return Record(kind, transaction, data=body[at:], time_us=time_us)
+            return Record(kind, transaction, dict(_operations(body)), time_us=time_us)
+        return Record(kind, transaction, data=body, time_us=time_us)
     except (struct.error, ValueError) as error:
         raise unreadable(error) from None
 
@@ -107,7 +118,8 @@ def unreadable(error: Exception) -> LogDamagedError:
     )
 
 
-def _operations(body: bytes, at: int) -> Iterator[tuple[int, bytes]]:
+def _operations(body: bytes) -> Iterator[tuple[int, bytes]]:
+    at = 0
     while at < len(body):
         shard, length = _SHARD.unpack_from(body, at)
         at += _SHARD.size + length

@@ -23,6 +23,11 @@ class LogClock:
         self._last_us = 0
         self._lock = threading.Lock()
 
+    @property
+    def last_us(self) -> int:
+        """The latest time that it has given or passed; 0 for none."""
+        return self._last_us
+
     def next_us(self) -> int:
         """A time that no other call gives."""
         with self._lock:
@@ -30,6 +35,6 @@ class LogClock:
             return self._last_us
 
     def pass_by(self, time_us: int) -> None:
-        """Give only later times than one that was given before the database was opened."""
+        """Give only later times than one that another clock has given, or this one before a restart."""
         with self._lock:
             self._last_us = max(self._last_us, time_us)
