@@ -68,6 +68,12 @@ _ASKS_WITHIN = 20_000
 """Behind so many characters there are only values."""
 
 
+def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    from .backup.stream.statement import subscribe  # Late: few databases have an archive.
+
+    return subscribe(context, statement, parameters)
+
+
 class Session:
     """Made by `Database.session()`; used by one thread at a time, but for `cancel`.
 
@@ -93,6 +99,7 @@ class Session:
         )
         self.context.client = self.client
         self.context.as_meant = self._as_meant
+        self.context.subscribe = _subscribe
         self.is_counted = True
         """Whether the monitor hears of its statements."""
         self._translator: Translator | None = None

@@ -128,9 +128,11 @@ class Output:
             self._theme(),
             table,
             settings.formulas,
+            result.is_live,
         )
         pieces = form.render(result.columns, counted(), style)
-        is_whole = self._write(pieces if style.screen is None or form.paints else map(visible, pieces))
+        shown = pieces if style.screen is None or form.paints else map(visible, pieces)
+        is_whole = self._write_at_once(shown) if result.is_live else self._write(shown)
         if destination is not None:
             destination.has_rows = True
         if is_whole and self.interactive and form.counts_rows and not settings.quiet:
@@ -191,6 +193,13 @@ class Output:
         for piece in pieces:
             stream.write(piece)
         stream.flush()
+        return True
+
+    def _write_at_once(self, pieces: Iterable[str]) -> bool:
+        """As `_write`, but no piece waits for the next: neither in a buffer nor for a pager."""
+        for piece in self._announced(pieces):
+            self.rows_stream.write(piece)
+            self.rows_stream.flush()
         return True
 
     def _announced(self, pieces: Iterable[str]) -> Iterator[str]:

@@ -41,6 +41,7 @@ from .watching import Watch, is_watched
 if TYPE_CHECKING:
     from .partitions import Partitions
     from .sink import OnConflict, Sink
+    from .subscriptions import Subscription
 
 _SHARES_OF_RESULTS: WeakKeyDictionary[Result, Share] = WeakKeyDictionary()
 """Rows can be read after their connection has become garbage, as through a reader of Arrow: they hold on too."""
@@ -222,6 +223,25 @@ class Connection(Further, Fetching):
         from .sink import Sink
 
         return Sink(self, table, on_conflict)
+
+    def subscribe(
+        self,
+        table: str,
+        *more: str,
+        after: str | None = None,
+        snapshot: bool = False,
+        until_now: bool = False,
+        patience_s: float = 60.0,
+    ) -> Subscription:
+        """The transactions that change some tables, named as in SQL, from now on. Raises errors.Error.
+
+        after: from this position on instead. snapshot: first the rows that the tables have there. until_now: it ends
+        behind what is committed by now. patience_s: for how long it tries to connect again when it has lost its server.
+        """
+        from ..sql.subscribe import Subscribe
+        from .subscriptions import Subscription, names_in  # Late: few programs follow tables.
+
+        return Subscription(self, Subscribe(names_in([table, *more]), after, snapshot, until_now), patience_s)
 
     def close(self) -> None:
         """Undo what was not committed and close the session, with the database if no other `connect` has it.

@@ -32,6 +32,9 @@ if TYPE_CHECKING:
 
 _T = TypeVar("_T")
 
+LIVE = "SUBSCRIBE"
+"""The tag of a result whose rows come as things happen."""
+
 
 class Result:
     """The outcome of one statement.
@@ -103,6 +106,11 @@ class Result:
     def streaming(self) -> bool:
         """Whether rows are still to come from DuckDB."""
         return self._source is not None or self._arrow_waits
+
+    @property
+    def is_live(self) -> bool:
+        """Whether its rows come as things happen, and perhaps without end: nobody may wait for more than are there."""
+        return self.tag == LIVE
 
     @property
     def source(self) -> RowSource | None:
@@ -213,6 +221,11 @@ class Result:
         """
         rows = list(self._ahead)
         self.again = self.held_arrow = None
+        if self.is_live and self.streaming:
+            self._failure = QueryCanceledError(
+                "the subscription was ended by the next statement of its session"
+            )
+            self._give_up()
         try:
             arrow = self._arrow
             if arrow is not None and self._arrow_waits and self._ending(lambda: arrow.keep(count)):

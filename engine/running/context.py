@@ -133,6 +133,8 @@ class Context:
         """The directories of copies that it has made of files to read them; see `files/reading_files.py`."""
         self.partitions: dict[str, ExitStack] = {}
         self.as_meant: Callable[[str], str] = str
+        self.subscribe: Callable[[Context, Statement, Parameters], Result]
+        """Runs SUBSCRIBE, which needs rooms above this one; set by the session."""
         self.wants_arrow: WantsArrow | None = None
         """Which queries of the statement that runs give their rows as Arrow."""
         self.wants_exact: WantsArrow | None = None

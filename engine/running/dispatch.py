@@ -78,6 +78,10 @@ def _partitions(context: Context, statement: Statement, parameters: Parameters) 
     return run_partitions(context, statement.text, parameters)
 
 
+def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    return context.subscribe(context, statement, parameters)
+
+
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
     if context.gateway.groups is None and not context.gateway.catalog.grouped:
         return definitions.define(context, statement, parameters)
@@ -123,6 +127,7 @@ _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.ACCESS: _change_roles,
     StatementKind.ADMIN: _administer,
     StatementKind.PARTITIONS: _partitions,
+    StatementKind.SUBSCRIBE: _subscribe,
 }
 
 

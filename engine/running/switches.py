@@ -29,7 +29,7 @@ _STEP_S = 0.002
 _OF_NO_TABLE = frozenset(
     {
         *(StatementKind.ADMIN, StatementKind.TRANSACTION, StatementKind.EMPTY),
-        *(StatementKind.SHOW_CATALOG, StatementKind.PARTITIONS),
+        *(StatementKind.SHOW_CATALOG, StatementKind.PARTITIONS, StatementKind.SUBSCRIBE),
     }
 )
 _OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})

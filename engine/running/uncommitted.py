@@ -45,6 +45,7 @@ _READ_NOTHING = frozenset(
     {
         *(StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG),
         *(StatementKind.ADMIN, StatementKind.ACCESS, StatementKind.FILES, StatementKind.PARTITIONS),
+        StatementKind.SUBSCRIBE,
     }
 )
 _READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})

@@ -52,6 +52,7 @@ class StatementKind(StrEnum):
     ADMIN = "admin"
     ACCESS = "access"
     PARTITIONS = "partitions"
+    SUBSCRIBE = "subscribe"
     EMPTY = "empty"
 
 
@@ -218,6 +219,9 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN, object_kind="ALERT")
     if first in ("CREATE", "ALTER", "DROP") and _is_about_roles(lexemes):
         return Classified(StatementKind.ACCESS)
+    if first == "SUBSCRIBE":
+        asks_position = [lexeme.upper for lexeme in lexemes[1:]] == ["POSITION"]
+        return Classified(StatementKind.SUBSCRIBE, object_kind="POSITION" if asks_position else "")
     if first in _SIMPLE:
         return Classified(_SIMPLE[first])
     special = {

@@ -326,7 +326,8 @@ class RemoteSession:
             # Both keep an error for whoever reads the result.
             if not result.keep(BATCH_ROWS):
                 result.move(Path(tempfile.gettempdir()))
-            return
+            if not result.is_live:  # Else it was given up, and rows may be on their way.
+                return
         rows.drain()
 
     def _pass_over(self, identifier: int) -> None:

@@ -27,7 +27,7 @@ from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import WantsArrow, always, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS
-from duckraft.engine.sql.classify import classify
+from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.split import StatementText, split_script
 from duckraft.engine.storage.returning import texts
 
@@ -100,6 +100,8 @@ class LinesConnection(Connection[Message]):
         """The rows that came ahead of a statement."""
         self._held: Held | None = None
         self._may_hold = False
+        self._is_subscribed = False
+        """Whether the statement that runs is a SUBSCRIBE, which a server that stops cannot wait for."""
 
     # In the event loop.
 
@@ -123,6 +125,13 @@ class LinesConnection(Connection[Message]):
             self._put(self._messages(b"\n"))
         self.server.loop.call_later(PROBE_S, self._probe)
         return super().eof_received()
+
+    def retire(self) -> None:
+        """As always, but a subscription is ended at once."""
+        super().retire()
+        if self._is_subscribed:
+            self.cancel(_stopping())
+            self._end(_stopping())
 
     def _probe(self) -> None:
         """Send an empty line: nobody but the network can tell whether a client that sends no more still reads."""
@@ -411,6 +420,7 @@ class LinesConnection(Connection[Message]):
             hint = "This is a bug in duckraft. Please report it."
             self._fail(request, InternalError(f"{type(error).__name__}: {error}", hint=hint))
         finally:
+            self._is_subscribed = False
             with self._jobs_lock:
                 job.is_over = True
                 self._jobs.remove(job)
@@ -418,8 +428,12 @@ class LinesConnection(Connection[Message]):
     def _run_one(self, job: Job, sql: str, *, more: bool) -> None:
         request = job.request
         self._release()
-        if not self.in_transaction and classify(sql).kind not in RUN_WHILE_PAUSED:
+        kind = None if self.in_transaction else classify(sql).kind
+        if kind is not None and kind not in RUN_WHILE_PAUSED:
             self.wait_while_paused()
+        self._is_subscribed = kind is StatementKind.SUBSCRIBE
+        if self._is_subscribed and self._retiring:
+            raise _stopping()
         check_cancelled(job)
         self.listening.statements += 1
         since = moment_of(self.session.context.gateway) if request.hold and not more else None
@@ -504,6 +518,8 @@ class LinesConnection(Connection[Message]):
             check_cancelled(job)
             lines = encoder.lines(rows, job.request.rows_per_line)
             self.send(lines)
+            if result.is_live:
+                self.flush()
             count, size = count + len(rows), size + len(lines)
             if only_ahead and (count + BATCH_ROWS > requests.AHEAD_ROWS or size >= AHEAD_BYTES):
                 break
@@ -555,6 +571,10 @@ def _statements(request: requests.Statements) -> tuple[StatementText, ...]:
             hint="Send each in a request of its own, one behind the other.",
         )
     return found
+
+
+def _stopping() -> QueryCanceledError:
+    return QueryCanceledError("terminating connection: the server stops", sqlstate="57P01", retryable=True)
 
 
 def _moved(error: Error, base: int) -> Error:

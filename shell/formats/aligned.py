@@ -1,7 +1,8 @@
 """Columns side by side, all rows of them, with plain or drawn lines.
 
 Promises: nothing is left out. The first rows (at least `SAMPLE_ROWS`, if there are so many) fix the widths and are kept
-until then; later rows stream, and one that is wider than its column sticks out.
+until then; later rows stream, and one that is wider than its column sticks out. Of rows that come as things
+happen none is kept: columns grow, and the header comes again.
 Leaves to others: tables that fit a terminal (`fitted.py`).
 """
 
@@ -55,11 +56,11 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style, li
     for batch in rows:
         sample.append((batch, _cells(batch, null)))
         count += len(batch)
-        if count >= SAMPLE_ROWS:
+        if count >= SAMPLE_ROWS or style.is_live:
             break
     widths = [display_width(name) if style.header else 0 for name in names]
     for _, cells in sample:
-        widths = [max(width, texts.width()) for width, texts in zip(widths, cells, strict=True)]
+        widths = _widened(widths, cells)
     between = every(f" {lines.between} ", len(columns), f"{lines.left} ", f" {lines.right}".rstrip() + "\n")
 
     def body(batch: Batch, cells: list[Texts]) -> str:
@@ -69,20 +70,32 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style, li
         ]
         return batch.joined(padded, between)
 
-    yield lines.rule(lines.top, widths)
-    if style.header:
-        padded = [
-            pad(name, width, right) for name, width, right in zip(names, widths, is_number, strict=True)
-        ]
-        line = between[0] + f" {lines.between} ".join(padded) + between[-1]
-        yield line if lines.right else line.rstrip() + "\n"
-        yield lines.rule(lines.under_header, widths)
+    def head() -> Iterator[str]:
+        yield lines.rule(lines.top, widths)
+        if style.header:
+            padded = [
+                pad(name, width, right) for name, width, right in zip(names, widths, is_number, strict=True)
+            ]
+            line = between[0] + f" {lines.between} ".join(padded) + between[-1]
+            yield line if lines.right else line.rstrip() + "\n"
+            yield lines.rule(lines.under_header, widths)
+
+    yield from head()
     for batch, cells in sample:
         yield body(batch, cells)
     sample.clear()
     for batch in rows:
-        yield body(batch, _cells(batch, null))
+        cells = _cells(batch, null)
+        if style.is_live and (wider := _widened(widths, cells)) != widths:
+            yield lines.rule(lines.bottom, widths)
+            widths = wider
+            yield from head()
+        yield body(batch, cells)
     yield lines.rule(lines.bottom, widths)
+
+
+def _widened(widths: Sequence[int], cells: Sequence[Texts]) -> list[int]:
+    return [max(width, texts.width()) for width, texts in zip(widths, cells, strict=True)]
 
 
 def _cells(batch: Batch, null: str) -> list[Texts]:

@@ -35,6 +35,7 @@ class Style:
 
     null: text for NULL; None for the format's own. separator: between the values of csv. formulas: whether texts of csv
     may be such to a spreadsheet. screen: None if there is no terminal. table: the name for INSERT, as SQL has it.
+    is_live: rows come as things happen, so none may wait for later ones.
     """
 
     header: bool = True
@@ -44,6 +45,7 @@ class Style:
     theme: Theme = field(default=MONO)
     table: str = '"results"'
     formulas: bool = True
+    is_live: bool = False
 
     def null_or(self, default: str) -> str:
         """The text for NULL, where the format's own is `default`."""

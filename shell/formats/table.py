@@ -13,7 +13,7 @@ from .format import Format, Style
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
     """The result as a table."""
-    if style.screen is None:
+    if style.screen is None or style.is_live:
         from . import aligned
 
         return aligned.render(columns, batches, style, aligned.PLAIN)

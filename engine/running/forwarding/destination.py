@@ -53,6 +53,7 @@ _PLACES: dict[StatementKind, Destination] = {
     StatementKind.CHECKPOINT: Destination.HERE,
     StatementKind.ADMIN: Destination.HERE,
     StatementKind.PARTITIONS: Destination.HERE,
+    StatementKind.SUBSCRIBE: Destination.HERE,
     StatementKind.TRANSACTION: Destination.HERE,
     StatementKind.PREPARED: Destination.LISTING,
     StatementKind.FILES: Destination.LISTING,
@@ -153,6 +154,8 @@ class Destinations:
         if statement.object_kind == "TASK" and statement.kind is StatementKind.ADMIN:
             # Who waits for a task does so here, where no failover ends that.
             return Destination.HERE if parse_resharding(sql).waits else Destination.PRIMARY
+        if statement.object_kind == "POSITION" and statement.kind is StatementKind.SUBSCRIBE:
+            return Destination.PRIMARY  # Which alone sends to the archive.
         if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
             return Destination.HERE
         match statement.kind:

@@ -107,6 +107,7 @@ _DRAWS_NOTHING_HERE = frozenset(
         StatementKind.EMPTY,
         StatementKind.CHECKPOINT,
         StatementKind.PARTITIONS,
+        StatementKind.SUBSCRIBE,
     }
 )
 

@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 _Check = Callable[[Checker, Statement], None]
 
 _FREE = frozenset(
-    {StatementKind.EMPTY, StatementKind.TRANSACTION, StatementKind.ACCESS, StatementKind.PARTITIONS}
+    {
+        *(StatementKind.EMPTY, StatementKind.TRANSACTION, StatementKind.ACCESS),
+        *(StatementKind.PARTITIONS, StatementKind.SUBSCRIBE),
+    }
 )
 """What everybody may, or who runs it checks."""
 

@@ -1,0 +1,60 @@
+"""Who may follow tables: who may read them now, and might at the position where he begins.
+
+So nobody gets the past of another table that had the same name. Roles and their members are always those of now.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from ...access.rights import TableRight
+from ...access.roles import RELATION
+from ...catalog.model import Catalog
+from ...catalog.uncommitted import Key
+from ...errors import ProgrammingError
+from ...gateway.gateway import Gateway
+from ...gateway.sessions import Client
+from ...running.permitting.refusals import denied_on
+
+
+@dataclass(frozen=True, slots=True)
+class Subscriber:
+    """A client with the tables that it follows. Its methods raise errors.Error where it may not."""
+
+    gateway: Gateway
+    client: Client
+    keys: Sequence[Key]
+
+    def check(self, then: Catalog | None = None) -> None:
+        """By the grants in force. then: the catalog where it reads, whose grants count for tables that are gone."""
+        if (role := self._role()) is None:
+            return
+        for key in self.keys:
+            if self.gateway.catalog.table(*key) is None:
+                if then is not None and then.table(*key) is not None:
+                    self._check_past(role, key, then)
+            elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TableRight.SELECT):
+                raise denied_on(key, TableRight.SELECT)
+
+    def check_beginning(self, then: Catalog) -> None:
+        """By the grants of a catalog of the past."""
+        if (role := self._role()) is not None:
+            for key in self.keys:
+                self._check_past(role, key, then)
+
+    def _role(self) -> str | None:
+        """None for a client that may read everything."""
+        control = self.gateway.access
+        if control.may_everything(self.client) or not control.has_users:
+            return None
+        return control.check_same(self.client).name
+
+    def _check_past(self, role: str, key: Key, then: Catalog) -> None:
+        rules = then.access.with_roles_of(self.gateway.access.rules)
+        if not rules.may_on(role, (RELATION, *key), TableRight.SELECT):
+            raise ProgrammingError(
+                f"permission denied for table {'.'.join(key)} as it was at that position",
+                sqlstate="42501",
+                hint="Begin behind the GRANT, as by SUBSCRIBE TO … WITH SNAPSHOT.",
+            )

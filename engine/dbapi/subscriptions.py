@@ -1,0 +1,254 @@
+"""The changes of tables, as a program follows them.
+
+    with connection.subscribe("orders", after=stored) as subscription:
+        for transaction in subscription:
+            for change in transaction:
+                ...
+            stored = transaction.position
+
+Promises: each change comes once and in order, also where a server was lost in the middle of a transaction: the next one
+gives its rows in the same order, and those that were had are passed over. Only rows that a program leaves unread are
+kept in memory.
+Leaves to others: what the rows are (`backup/stream/`), finding a server (`proxy/client/`).
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Literal
+
+from ..errors import Error, InterfaceError, OperationalError, ProgrammingError, QueryCanceledError
+from ..results.result import Result
+from ..sql.lexer import significant
+from ..sql.names import name_at
+from ..sql.subscribe import GOES_ON, LEADING, RowKind, Subscribe, written
+from ..types import Row, quote_string
+from .exceptions import named
+
+if TYPE_CHECKING:
+    from .connection import Connection
+
+_POSITION, _TIME, _TRANSACTION, _TABLE, _KIND = range(len(LEADING))
+_ENDS = (RowKind.COMMIT, RowKind.PROGRESS)
+_AGAIN_S = 0.25
+_PASSING = ("08001", "08006", "40003", "53300", "53400", "57P03", "58030")
+"""Of servers and stores that are away, and of places that a lost connection has not given up yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """Of one row. old, new: its values by column; None before an insert or snapshot, and behind a delete."""
+
+    table: str
+    kind: Literal["snapshot", "insert", "update", "delete"]
+    old: dict[str, Any] | None
+    new: dict[str, Any] | None
+
+
+class Transaction:
+    """What was committed together; iterate for its changes, once. One without any tells how far the stream has come.
+
+    position: from which to go on, once all its changes are dealt with. id: None where no single commit stands for it.
+    """
+
+    def __init__(self, first: Row, changes: Iterator[Change]) -> None:
+        self.position: str = first[_POSITION]
+        self.time: datetime = first[_TIME]
+        self.id: str | None = first[_TRANSACTION]
+        self._changes = changes
+        self._kept: deque[Change] = deque()
+
+    def __iter__(self) -> Iterator[Change]:
+        return self
+
+    def __next__(self) -> Change:
+        return self._kept.popleft() if self._kept else next(self._changes)
+
+    def __repr__(self) -> str:
+        return f"<Transaction {self.id} at {self.position}>"
+
+
+class Subscription:
+    """An iterator of transactions, with a session of its own. Also a context manager, which closes it.
+
+    position: that of the last transaction whose changes were all read, or the one that was given. position_behind:
+    after an error that says that a definition has changed, from where to go on.
+    """
+
+    def __init__(self, connection: Connection, asked: Subscribe, patience_s: float) -> None:
+        """Use `Connection.subscribe`."""
+        self.position = asked.position
+        self.position_behind: str | None = None
+        self._parent = connection
+        self._asked = asked
+        self._patience_s = patience_s
+        self._path = _search_path(connection)
+        self._connection: Connection | None = None
+        self._result: Result | None = None
+        self._columns: dict[str | None, list[tuple[int, str]]] = {}
+        self._current: Transaction | None = None
+        self._had = 0
+        """How many rows of the current transaction were read."""
+        self._failure: Error | None = None
+        self._is_closed = threading.Event()
+        try:
+            self._connect()
+            self._ahead = self._read()
+        except BaseException as error:
+            self.close()
+            raise named(error) if isinstance(error, Error) else error from None
+
+    def __iter__(self) -> Iterator[Transaction]:
+        return self
+
+    def __next__(self) -> Transaction:
+        """Wait for the next one. Raises errors.Error."""
+        if self._current is not None:
+            self._current._kept.extend(self._current._changes)
+            self._current = None
+        first, self._ahead = self._ahead or self._row(), None
+        if first is None:
+            self.close()
+            raise StopIteration
+        if first[_KIND] in _ENDS:
+            self._ended(first)
+        self._current = Transaction(first, self._changes(first))
+        return self._current
+
+    def close(self) -> None:
+        """End it. Any thread may: who waits for the next transaction gets none. Closing twice is fine."""
+        self._is_closed.set()
+        self._hang_up()
+
+    def __enter__(self) -> Subscription:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _changes(self, row: Row) -> Iterator[Change]:
+        old = None
+        while row[_KIND] not in _ENDS:
+            table, kind = row[_TABLE], row[_KIND]
+            values = {name: row[at] for at, name in self._columns.get(table) or self._columns[None]}
+            if kind == RowKind.UPDATE_OLD:
+                old = values
+            elif kind == RowKind.UPDATE_NEW:
+                yield Change(table, "update", old, values)
+            elif kind == RowKind.DELETE:
+                yield Change(table, "delete", values, None)
+            else:
+                yield Change(table, kind, None, values)
+            following = self._row()
+            if following is None:
+                raise named(InterfaceError("the subscription was closed in the middle of a transaction"))
+            row = following
+        self._ended(row)
+
+    def _ended(self, mark: Row) -> None:
+        self.position, self._had = mark[_POSITION], 0
+        self._asked = replace(self._asked, position=self.position, with_snapshot=False)
+
+    def _row(self) -> Row | None:
+        """The next one, from whichever server; None at the end."""
+        if self._failure is not None:
+            raise self._failure
+        gives_up_at = None
+        while not self._is_closed.is_set():
+            try:
+                if gives_up_at is not None:
+                    self._connect()
+                    self._pass_over()
+                return self._read()
+            except Error as error:
+                self._hang_up()
+                gives_up_at = gives_up_at or time.monotonic() + self._patience_s
+                if self._is_closed.is_set():
+                    break
+                if not _may_pass(error) or time.monotonic() >= gives_up_at:
+                    self._fail(error)
+                    raise
+                self._is_closed.wait(_AGAIN_S)
+            except BaseException:  # Ctrl-C: a row may be lost.
+                self._fail(QueryCanceledError("the subscription was interrupted"))
+                raise
+        return None
+
+    def _read(self) -> Row | None:
+        row = None if self._result is None else self._result.fetchone()
+        if row is not None and row[_KIND] not in _ENDS:
+            self._had += 1
+            if row[_KIND] == RowKind.SNAPSHOT and self._had == 1:
+                self._asked = replace(self._asked, position=row[_POSITION])
+        return row
+
+    def _pass_over(self) -> None:
+        """Read what was had before the connection was lost."""
+        had, self._had = self._had, 0
+        try:
+            while self._had < had and self._read() is not None:
+                pass
+        finally:
+            self._had = had
+
+    def _connect(self) -> None:
+        self._connection = connection = self._parent.duplicate()
+        if self._is_closed.is_set():  # By another thread, which has not seen this connection.
+            raise InterfaceError("the subscription is closed")
+        session = connection._runner.session
+        if self._path:
+            session.execute(f"SET search_path = {quote_string(self._path)}").close()
+        self._result = result = session.execute(self._asked.sql)
+        self._columns = _by_table([one.name for one in result.columns], len(self._asked.names))
+
+    def _hang_up(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.close()
+
+    def _fail(self, error: Error) -> None:
+        self._failure = named(error)
+        self._hang_up()
+        if error.detail is not None and error.detail.startswith(GOES_ON):
+            self.position_behind = error.detail.split("'")[1]
+
+
+def names_in(tables: Sequence[str]) -> tuple[tuple[str, ...], ...]:
+    """The parts of names that are written as in SQL. Raises ProgrammingError."""
+    names = []
+    for text in tables:
+        lexemes = significant(text)
+        found = name_at(lexemes, 0)
+        if found is None or found[1] != len(lexemes):
+            raise ProgrammingError(
+                f"{text!r} is no name of a table",
+                sqlstate="42602",
+                hint='Write it as in SQL: shop."Order Lines".',
+            )
+        names.append(found[0])
+    return tuple(names)
+
+
+def _search_path(connection: Connection) -> str:
+    with connection._between_statements():
+        return str(
+            connection._runner.session.execute("SELECT current_setting('search_path')").fetchall()[0][0]
+        )
+
+
+def _by_table(names: Sequence[str], tables: int) -> dict[str | None, list[tuple[int, str]]]:
+    """Where the columns of each table stand in a row, with their own names; those of a single one under None."""
+    found: dict[str | None, list[tuple[int, str]]] = {}
+    for at, name in list(enumerate(names))[len(LEADING) :]:
+        *table, column = names_in([name])[0] if tables > 1 else [name]
+        found.setdefault(written(table) or None, []).append((at, column))
+    return found
+
+
+def _may_pass(error: Error) -> bool:
+    return isinstance(error, OperationalError) and (error.retryable or error.sqlstate in _PASSING)
