@@ -28,6 +28,7 @@ _READING = frozenset(
         StatementKind.LOCK,
         StatementKind.ADMIN,
         StatementKind.PARTITIONS,
+        StatementKind.SUBSCRIBE,
         StatementKind.TRANSACTION,
         StatementKind.EMPTY,
     }
