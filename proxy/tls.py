@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import ssl
+from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.gateway.certificates import Certificate
 
 ALPN = "postgresql"
 """What clients of PostgreSQL's protocol call it, who insist on that if they begin with TLS. Others need no name."""
@@ -57,6 +61,25 @@ def client_context(
             hint="They must be PEM files, certificate and key must belong together, the key without a password.",
         ) from None
     return context
+
+
+def certificates_in(files: Mapping[str, Path | None]) -> tuple[Certificate, ...]:
+    """Those of PEM files that a context was made of, which are given by their purposes.
+
+    Of several with one subject only the one that ends last counts: an authority's old one may stay beside its new one.
+    """
+    from asn1crypto import x509
+
+    found: list[Certificate] = []
+    for purpose, file in files.items():
+        with suppress(OSError, ValueError):  # OpenSSL has taken it, and what we cannot read must stop nobody.
+            text = "" if file is None else file.read_text(errors="replace")
+            for pem in re.findall(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", text, re.DOTALL):
+                one = x509.Certificate.load(ssl.PEM_cert_to_DER_cert(pem))
+                subject = one.subject.human_friendly
+                found.append(Certificate(purpose, subject, one.not_valid_before, one.not_valid_after))
+    found.sort(key=lambda one: one.valid_until)
+    return tuple({(one.purpose, one.subject): one for one in found}.values())
 
 
 class _EncryptedKey(Exception):  # noqa: N818

@@ -1,0 +1,66 @@
+"""The settings of the archive as SQL has them: their names, and the texts of their values.
+
+Leaves to others: keeping them (`catalog/archiving.py`), the statements that change them (`admin/commands/backups.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from ..catalog.archiving import ArchiveSettings
+from ..errors import ProgrammingError
+from ..sql.durations import shown
+
+_LONGEST_S = 100 * 365 * 86_400
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveSetting:
+    """One of them. field: of `ArchiveSettings`; those that end with `_s` are spans of time."""
+
+    name: str
+    field: str
+    takes: str
+    meaning: str
+
+    def text(self, settings: ArchiveSettings) -> str:
+        """Its value, as SHOW gives it."""
+        value = getattr(settings, self.field)
+        return value if isinstance(value, str) else shown(round(value * 1000))
+
+    def value(self, text: str | None) -> str | float:
+        """What a text means for its field; None means the default. Raises ProgrammingError (22023)."""
+        default: str | float = getattr(ArchiveSettings(), self.field)
+        if text is None or isinstance(default, str):
+            return default if text is None else text
+        from ..sql.moments import span_us  # Late: it loads the time zones.
+
+        span_s = (span_us(text) or 0) / 1e6
+        if not 1 <= span_s <= _LONGEST_S:
+            raise ProgrammingError(
+                f'invalid value for "{self.name}": "{text}"',
+                sqlstate="22023",
+                hint="It is between a second and 100 years, and has a unit: '12h', '30 days'.",
+            )
+        return span_s
+
+
+OF_ARCHIVE = {
+    setting.name: setting
+    for setting in (
+        ArchiveSetting("archive", "location", "a directory, `s3://…`", "Where the archive is kept"),
+        ArchiveSetting(
+            "archive_key_file", "key_file", "a file", "With whose content the archive is encrypted"
+        ),
+        ArchiveSetting("archive_retention", "retention_s", "a time", "How far back the archive can restore"),
+        ArchiveSetting(
+            "archive_backup_interval", "backup_interval_s", "a time", "How often a base backup is made"
+        ),
+    )
+}
+"""By name."""
+
+
+def texts_of(settings: ArchiveSettings) -> dict[str, str]:
+    """The values of all, by name."""
+    return {name: setting.text(settings) for name, setting in OF_ARCHIVE.items()}
