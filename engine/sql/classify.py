@@ -87,6 +87,7 @@ ADMIN_WORDS = frozenset(
     {
         *("HELP", "KILL", "CANCEL", "TERMINATE", "PAUSE", "RESUME", "RELOAD", "SHUTDOWN"),
         *("FAILOVER", "DRAIN", "REMOVE", "CHECK", "REPAIR", "SILENCE", "TEST"),
+        *("BACKUP", "VERIFY", "RESTORE"),
     }
 )
 """First words of statements that are admin commands, and nothing in DuckDB."""
@@ -99,6 +100,10 @@ _OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
 
 _OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
 """First words that begin an admin command with ALERT behind them, or with GLOBAL ALERT_WEBHOOK."""
+
+_OF_ARCHIVE = frozenset({"BACKUP", "VERIFY", "RESTORE", "SHOW", "SET", "RESET"})
+"""First words of admin commands about the archive."""
+_ARCHIVE_SETTINGS = frozenset({"ARCHIVE", "ARCHIVE_KEY_FILE", "ARCHIVE_RETENTION", "ARCHIVE_BACKUP_INTERVAL"})
 
 _BEGIN_OF_TASKS = {
     **dict.fromkeys(("SPLIT", "REBALANCE", "CONFIRM", "REVERSE", "WAIT", "RESHARD"), ""),
@@ -166,6 +171,7 @@ CATALOG_LISTS = frozenset(
         *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
         *("ADVICE", "SHARD_LOAD", "NODE_LOAD"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
+        *("ARCHIVE", "BACKUPS", "CERTIFICATES"),
     }
 )
 """What SHOW lists, besides SLOW QUERIES and what DuckDB's SHOW does; the registry of admin commands has the same."""
@@ -188,6 +194,7 @@ OF_THE_MOMENT = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
+        *("archive", "backups", "certificates"),
     }
 )
 """Lists of what goes on now, whatever a transaction sees, and whatever other nodes have committed."""
@@ -217,6 +224,8 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN, object_kind="DATABASE")
     if first in _OF_ALERTS and _is_about_alerts(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="ALERT")
+    if first in _OF_ARCHIVE and _is_about_archive(lexemes):
+        return Classified(StatementKind.ADMIN, object_kind="ARCHIVE")
     if first in ("CREATE", "ALTER", "DROP") and _is_about_roles(lexemes):
         return Classified(StatementKind.ACCESS)
     if first == "SUBSCRIBE":
@@ -268,6 +277,13 @@ def _is_about_alerts(lexemes: list[Lexeme]) -> bool:
     if first == "SET" or words[:1] == ["GLOBAL"]:
         return words[:2] == ["GLOBAL", "ALERT_WEBHOOK"]
     return words[:1] == ["ALERT"] or words == ["OR", "REPLACE", "ALERT"]
+
+
+def _is_about_archive(lexemes: list[Lexeme]) -> bool:
+    first, *words = (lexeme.upper for lexeme in lexemes[:3] if lexeme.upper != "GLOBAL")
+    if first in ("SET", "RESET"):
+        return not _ARCHIVE_SETTINGS.isdisjoint(words[:1])
+    return first != "SHOW" or words[:1] == ["COMMITS"]
 
 
 def _is_about_monitoring(lexemes: list[Lexeme]) -> bool:

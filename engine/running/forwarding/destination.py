@@ -147,7 +147,7 @@ class Destinations:
         """Where one statement runs. Raises ProgrammingError for one that is misspelt."""
         sql = statement.text
         place = _PLACES[statement.kind]
-        if statement.object_kind in ("ALERT", "GROUP") and statement.kind is StatementKind.ADMIN:
+        if statement.object_kind in ("ALERT", "GROUP", "ARCHIVE") and statement.kind is StatementKind.ADMIN:
             return (
                 Destination.PRIMARY
             )  # Whose rules are everybody's, and who looks at them; as it knows all tables.
@@ -159,6 +159,10 @@ class Destinations:
         if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
             return Destination.HERE
         match statement.kind:
+            case StatementKind.SHOW_CATALOG if statement.object_kind == "archive":
+                # The primary sends to it. A transaction is not to begin there only for that.
+                is_alone = context.connections.transactions.explicit is None
+                return Destination.PRIMARY if is_alone else Destination.HERE
             case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:
                 return Destination.HERE
             case StatementKind.ADVISORY if parse_advisory(sql) is None:
