@@ -20,6 +20,7 @@ from typing import Any, cast
 
 from ..archive.objects import Objects, pack
 from ..archive.records import Encoder
+from ..archive.retention import expire
 from ..archive.spool import Spool, remove_spools
 from ..archive.timeline import BaseBackup, Segment, Timeline, new_name
 from ..catalog.archiving import ArchiveSettings
@@ -43,6 +44,8 @@ CLOSE_S = 5.0
 """For how long a database that is closed waits for the store."""
 _PAUSE_MAX_S = 300.0
 """Between two tries of a base backup: each writes checkpoints."""
+_EXPIRY_S = 3600.0
+"""How often to look what has expired, besides after each base backup."""
 _COPY = (
     "this data directory is a copy, or was moved, and does not write into the archive of the original: "
     "SET GLOBAL archive again to begin a timeline of its own"
@@ -248,7 +251,7 @@ class Archiver:
 
     def _keep(self, run: _Run) -> None:
         """What a thread does for a run."""
-        pause_s, next_try_s = LOOK_S, 0.0
+        pause_s, next_try_s, expired = LOOK_S, 0.0, None
         while not run.ended.wait(LOOK_S):
             if not run.source.sends or run.shipper.coverage is None or run.troubles.has("send"):
                 continue
@@ -261,6 +264,12 @@ class Archiver:
                     self._back_up(run)
             pause_s = min(2 * pause_s, _PAUSE_MAX_S) if run.troubles.has("base backup") else LOOK_S
             next_try_s = time.monotonic() + pause_s - LOOK_S
+            retention_s = self._gateway.catalog.archive.retention_s
+            state = run.shipper.base, retention_s, time.monotonic() // _EXPIRY_S
+            if state != expired and run.source.sends:
+                with run.troubles.noted("retention"):
+                    expire(run.timeline(), retention_s, now_us())
+                    expired = state
 
     def _do_chores(self, run: _Run) -> None:
         if run.shipper.is_foreign:

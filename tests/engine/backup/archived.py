@@ -1,0 +1,66 @@
+"""Databases with an archive, and what comes back of them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from duckraft.engine.archive.objects import Objects
+from duckraft.engine.backup.archiver import Archiver
+from duckraft.engine.backup.restoring import LATEST, Target, choose, restore
+from duckraft.engine.database import Database
+from duckraft.engine.session import Session
+
+
+def archiver_of(database: Database) -> Archiver:
+    return database.gateway.shared(Archiver)
+
+
+def open_archived(path: Path, *statements: str, shards: int = 2) -> Database:
+    """A new database in `path / "database"`, which begins to archive into `path / "archive"` behind the statements."""
+    database = Database.open(path / "database", shards=shards, threads=1)
+    with database.session() as session:
+        for sql in statements:
+            session.execute(sql)
+    archiver_of(database).configure(location=str(path / "archive"))
+    return database
+
+
+@contextmanager
+def restored(path: Path, target: Target = LATEST, timeline: str | None = None) -> Iterator[Session]:
+    """A session in what `path / "archive"` has for a target."""
+    copy = path / "restored"
+    restore(*choose(Objects.open(str(path / "archive")), target, timeline), copy, target, threads=1)
+    try:
+        with Database.open(copy, threads=1) as database:
+            yield database.session()
+    finally:
+        shutil.rmtree(copy)
+
+
+def rows(session: Session, sql: str) -> list[tuple]:
+    return [tuple(row) for row in session.execute(sql).fetchall()]
+
+
+def contents(session: Session) -> dict[str, object]:
+    """All definitions, and a digest of the rows of each table."""
+    catalog = session.database.catalog
+    found: dict[str, object] = {"definitions": catalog.definitions, "roles": catalog.access.roles}
+    for table in catalog.ready_tables():
+        digest = (
+            f'SELECT count(*), sum(hash(CAST(one AS VARCHAR))) FROM "{table.schema}"."{table.name}" AS one'
+        )
+        found[f"{table.schema}.{table.name}"] = table.columns, table.placements, rows(session, digest)
+    return found
+
+
+@contextmanager
+def store_away(path: Path) -> Iterator[None]:
+    """While the disk of `path / "archive"` is not mounted."""
+    (path / "archive").rename(path / "away")
+    try:
+        yield
+    finally:
+        (path / "away").rename(path / "archive")

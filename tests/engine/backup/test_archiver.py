@@ -1,0 +1,141 @@
+"""Which timeline a database writes to, and when it takes a base backup."""
+
+from __future__ import annotations
+
+import shutil
+import threading
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.archive.spool import Spool
+from duckraft.engine.archive.timeline import timelines
+from duckraft.engine.backup import archiver, base_backups
+from duckraft.engine.backup.restoring import Target
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.storage.log_clock import now_us
+from tests.engine.backup.archived import archiver_of, open_archived, restored, rows, store_away
+from tests.engine.replication.in_process import wait_for
+
+TABLE = "CREATE TABLE t (k BIGINT) SHARD BY HASH (k)"
+
+
+@pytest.fixture(autouse=True)
+def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(archiver, "LOOK_S", 0.02)
+
+
+def keys(path: Path, target: Target | None = None) -> list[int]:
+    with restored(path, target or Target()) as session:
+        return [key for (key,) in rows(session, "FROM t ORDER BY k")]
+
+
+def test_closing_sends_what_is_left_and_ends_the_threads(tmp_path: Path) -> None:
+    before = set(threading.enumerate())
+    with open_archived(tmp_path, TABLE) as database:
+        database.session().execute("INSERT INTO t VALUES (1)")
+    wait_for(lambda: not [one for one in set(threading.enumerate()) - before if "archive" in one.name])
+    assert keys(tmp_path) == [1]
+
+
+def test_a_database_in_memory_has_no_archive(tmp_path: Path) -> None:
+    with Database.open() as database, pytest.raises(Error, match="in memory"):
+        archiver_of(database).configure(location=str(tmp_path / "archive"))
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_without_its_archive_a_database_is_as_before_and_a_new_one_is_a_new_timeline(tmp_path: Path) -> None:
+    with open_archived(tmp_path, TABLE) as database:
+        session, it = database.session(), archiver_of(database)
+        session.execute("INSERT INTO t VALUES (1)")
+        first_us = now_us()
+        it.configure(location="")
+        session.execute("INSERT INTO t VALUES (2)")
+        session.execute("CHECKPOINT")
+        between_us = now_us()
+        logs = [store.log for store in database.gateway.transactions.stores.values()]
+        assert all(log.first_sequence > log.last_sequence for log in logs)
+        assert list((tmp_path / "database" / "archive").iterdir()) == []
+        it.configure(location=str(tmp_path / "archive"))
+        session.execute("INSERT INTO t VALUES (3)")
+    assert (keys(tmp_path, Target(first_us)), keys(tmp_path)) == ([1], [1, 2, 3])
+    with pytest.raises(Error, match="does not have"):
+        keys(tmp_path, Target(between_us))
+
+
+def test_a_copy_of_the_directory_does_not_write_into_the_archive_until_it_is_told(tmp_path: Path) -> None:
+    open_archived(tmp_path, TABLE).close()
+    shutil.copytree(tmp_path / "database", tmp_path / "copy")
+    with Database.open(tmp_path / "copy", threads=1) as copy:
+        copy.session().execute("INSERT INTO t VALUES (1)")
+        assert "is a copy" in archiver_of(copy).status().error
+    assert keys(tmp_path) == []
+    with Database.open(tmp_path / "copy", threads=1) as copy:
+        archiver_of(copy).configure(location=str(tmp_path / "archive"))
+        assert archiver_of(copy).status().error == ""
+    assert keys(tmp_path) == [1]
+
+
+def test_a_database_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path) -> None:
+    open_archived(tmp_path, TABLE).close()
+    path = tmp_path / "database"
+    snapshot = {file: file.read_bytes() for file in path.rglob("*") if file.is_file()}
+    with Database.open(path, threads=1) as database:
+        database.session().execute("INSERT INTO t VALUES (1)")
+        lost_us = now_us()
+    for file in [one for one in path.rglob("*") if one.is_file()]:
+        file.unlink()
+    for file, content in snapshot.items():  # As a file system rolls back: the directories stay what they are.
+        file.write_bytes(content)
+    with Database.open(path, threads=1) as database:
+        database.session().execute("INSERT INTO t VALUES (2)")
+        it = archiver_of(database)
+        wait_for(lambda: len(found := timelines(it.timeline().objects)) == 2 and found[1].base_ids())
+    assert (keys(tmp_path, Target(lost_us)), keys(tmp_path)) == ([1], [2])
+
+
+def test_a_spool_that_would_fill_the_disk_leaves_a_gap_and_a_base_backup_follows(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with open_archived(tmp_path, TABLE) as database:
+        session, it = database.session(), archiver_of(database)
+        first_us, moments_us = it.status().backup_us, []
+        with store_away(tmp_path), monkeypatch.context() as full:
+            full.setattr(Spool, "is_too_large", True)
+            for key in (1, 2):
+                session.execute(f"INSERT INTO t VALUES ({key})")
+                moments_us.append(now_us())
+                with pytest.raises(Error):
+                    it.flush()
+        wait_for(lambda: it.status().backup_us > first_us)
+    assert keys(tmp_path) == [1, 2]
+    with pytest.raises(Error, match="does not have") as raised:
+        keys(tmp_path, Target(moments_us[0]))
+    assert (raised.value.detail or "").count("goes from") == 2
+
+
+def test_base_backups_come_by_the_interval_and_go_by_the_retention(tmp_path: Path) -> None:
+    with open_archived(tmp_path, TABLE) as database:
+        it = archiver_of(database)
+        (first,) = it.timeline().base_ids()
+        database.session().execute("INSERT INTO t VALUES (1)")
+        it.configure(backup_interval_s=0.05, retention_s=0.01)
+        wait_for(lambda: first not in it.timeline().base_ids())
+        it.configure(backup_interval_s=1000.0, retention_s=1000.0)
+    assert keys(tmp_path) == [1]
+
+
+def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(base_backups, "PATIENCE_S", 0.1)
+    with Database.open(tmp_path / "database", shards=1, threads=1) as database:
+        session, it = database.session(), archiver_of(database)
+        for sql in (TABLE, "BEGIN", "INSERT INTO t SELECT hash(range) // 2 FROM range(100000)"):
+            session.execute(sql)
+        it.configure(location=str(tmp_path / "archive"))
+        assert (it.status().backup_us, "is still open" in it.status().error) == (0, True)
+        session.execute("COMMIT")
+        wait_for(lambda: it.status().backup_us and not it.status().error)
+    assert len(keys(tmp_path)) == 100_000

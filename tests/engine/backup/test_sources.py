@@ -1,0 +1,77 @@
+"""The archive of a cluster goes on without a gap, whoever is the primary and however long the store is away."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.backup import shipping
+from duckraft.engine.backup.restoring import Target
+from duckraft.engine.errors import Error
+from duckraft.engine.raft.state import Settings
+from duckraft.engine.replication import journal, replica
+from duckraft.engine.storage.log_clock import now_us
+from tests.engine.backup.archived import archiver_of, restored, rows, store_away
+from tests.engine.replication.in_process import Members, wait_for
+
+_LOAD = "INSERT INTO t SELECT hash(range) // 2 FROM range(200000)"
+
+
+@pytest.fixture
+def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Members]:
+    """Three nodes with an archive, which compact their logs as soon as they may."""
+    monkeypatch.setattr(journal, "SETTINGS", Settings(trailing_entries=4))
+    monkeypatch.setattr(replica, "COMPACT_ENTRIES", 1)
+    monkeypatch.setattr(replica, "_COMPACT_S", 0.1)
+    monkeypatch.setattr(shipping, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(shipping, "PATIENCE_S", 0.2)
+    with Members(tmp_path) as members:
+        members.primary().run("CREATE TABLE t (k BIGINT) SHARD BY HASH (k)")
+        archiver_of(members.primary().database).configure(location=str(tmp_path / "archive"))
+        yield members
+
+
+def count(path: Path, target: Target) -> int:
+    with restored(path, target) as session:
+        return rows(session, "SELECT count(*) FROM t")[0][0]
+
+
+def test_what_a_lost_primary_could_not_send_comes_from_the_next(members: Members, tmp_path: Path) -> None:
+    old = members.primary()
+    with store_away(tmp_path):
+        old.run(_LOAD)
+        loaded_us, loaded = now_us(), old.replica.journal.committed
+        for key in range(8):
+            old.run(f"INSERT INTO t VALUES ({key})")
+        for member in members.running.values():  # Only its spool has the load now.
+            wait_for(lambda member=member: member.replica.journal.driver.entry(loaded) is None)
+        members.cut.add(old.number)
+        archiver_of(old.database)._end(0)
+        new = members.primary()
+        new.run("INSERT INTO t VALUES (100)")
+        wait_for(lambda: archiver_of(new.database).status().error)
+    archiver_of(new.database).flush()
+    assert len(archiver_of(new.database).timeline().base_ids()) == 1
+    assert (count(tmp_path, Target(loaded_us)), count(tmp_path, Target())) == (200_000, 200_009)
+
+
+def test_only_the_primary_keeps_the_archive_and_all_know_how_it_is(members: Members) -> None:
+    primary = members.primary()
+    primary.run("INSERT INTO t VALUES (1)")
+    last = archiver_of(primary.database).flush().last
+    other = archiver_of(next(one for one in members.running.values() if one is not primary).database)
+    wait_for(lambda: other.status().position >= last and other.status().backup_us)
+    assert not other.status().is_sending
+    with pytest.raises(Error, match="not the primary"):
+        other.back_up()
+
+
+def test_when_all_nodes_stop_the_archive_has_the_last_commit(
+    members: Members, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    members.primary().run("INSERT INTO t VALUES (1)")
+    for number in list(members.running):
+        members.stop(number)
+    assert count(tmp_path, Target()) == 1

@@ -1,0 +1,82 @@
+"""The archive of an embedded database has what the database has, wherever it was killed and whatever its clock does."""
+
+from __future__ import annotations
+
+import signal
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.backup import shipping
+from duckraft.engine.catalog.store import CatalogStore, encode
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.storage import log_clock
+from duckraft.engine.storage.log_clock import LogClock
+from tests.engine.backup.archived import archiver_of, contents, open_archived, restored, rows
+from tests.engine.transactions.crash_child import SHARDS, TABLES
+from tests.engine.transactions.test_crashes import run
+
+TABLE = "CREATE TABLE t (k INTEGER) SHARD BY HASH (k)"
+
+
+def test_after_kills_in_the_middle_of_commits_the_archive_has_what_recovery_has_kept(tmp_path: Path) -> None:
+    open_archived(tmp_path, *TABLES, shards=SHARDS).close()
+    for armed in ("all-prepared:3", "decision-synced:2", "log-truncated:2"):
+        assert run(tmp_path / "database", armed, count=20)[0] == -signal.SIGKILL
+        with Database.open(tmp_path / "database", threads=1) as database:
+            session = database.session()
+            archiver_of(database).flush()
+            with restored(tmp_path) as copy:
+                assert contents(copy) == contents(session)
+            session.execute("DELETE FROM part")
+
+
+def test_a_checkpoint_leaves_in_the_log_what_is_not_in_the_spool(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(shipping, "INTERVAL_S", 1000)
+    with open_archived(tmp_path, TABLE, shards=1) as database:
+        session, log = database.session(), database.gateway.transactions.stores[0].log
+        session.execute("INSERT INTO t VALUES (1)")
+        session.execute("CHECKPOINT")
+        assert log.first_sequence <= log.last_sequence
+        archiver_of(database).flush()
+        session.execute("CHECKPOINT")
+        assert log.first_sequence > log.last_sequence
+
+
+def test_commits_behind_a_restart_with_a_clock_that_went_back_are_archived(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with open_archived(tmp_path, TABLE) as database:
+        database.session().execute("INSERT INTO t VALUES (1)")
+    monkeypatch.setattr(LogClock.__init__, "__defaults__", (lambda: log_clock.now_us() - 3_600_000_000,))
+    with Database.open(tmp_path / "database", threads=1) as database:
+        database.session().execute("UPDATE t SET k = 2")
+    with restored(tmp_path) as session:
+        assert rows(session, "FROM t") == [(2,)]
+
+
+def test_a_catalog_that_could_not_be_saved_is_not_archived(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def full(*_: object) -> None:
+        raise OperationalError("no space is left", sqlstate="53100")
+
+    with open_archived(tmp_path, TABLE) as database, monkeypatch.context() as patch:
+        patch.setattr(CatalogStore, "save", full)
+        with pytest.raises(Error, match="no space"):
+            database.session().execute("DROP TABLE t")
+    with restored(tmp_path) as session:
+        assert rows(session, "FROM t") == []
+
+
+def test_nor_is_one_that_a_crash_has_kept_from_the_catalog_file(tmp_path: Path) -> None:
+    with open_archived(tmp_path, TABLE) as database:
+        catalog = database.catalog
+    dropped = encode(catalog.without_table(catalog.table("main", "t")))
+    (tmp_path / "database" / "archive" / "catalogs" / f"{log_clock.now_us():020}").write_bytes(dropped)
+    Database.open(tmp_path / "database", threads=1).close()
+    with restored(tmp_path) as session:
+        assert rows(session, "FROM t") == []
