@@ -35,6 +35,7 @@ from ..storage.interruption import CancellableLock
 from ..storage.log_clock import now_us
 from ..threads import start_thread
 from .base_backups import Backup
+from .companions import Companions
 from .shipping import Shipper
 from .sources import JournalSource, Source
 from .troubles import Troubles
@@ -128,6 +129,8 @@ class Archiver:
             with self._backing_up, run.troubles.noted("base backup"):
                 if run.shipper.base is None:
                     self._back_up(run)
+            with suppress(Error):  # They tell of it themselves.
+                self._gateway.shared(Companions).back_up(is_whole=False)
 
     def follow(self) -> None:
         """Do as the catalog in force says. Never raises, and does not wait for a store."""
@@ -160,7 +163,9 @@ class Archiver:
     def back_up(self, *, is_whole: bool = False) -> BaseBackup:
         """On the primary: take a base backup. is_whole: of new pieces only. Raises errors.Error."""
         with self._backing_up:
-            return self._back_up(self._sending(), is_whole=is_whole)
+            base = self._back_up(self._sending(), is_whole=is_whole)
+        self._gateway.shared(Companions).back_up(is_whole=is_whole)
+        return base
 
     def at_rest(self) -> AbstractContextManager[int]:
         """In an embedded database, with the write lock: while nothing commits, the position of what can be seen."""
@@ -169,7 +174,11 @@ class Archiver:
         return cast("MergedLogs", source).at_rest()
 
     def status(self) -> Status:
-        """How it is now. It asks no store."""
+        """How it is now, with what else belongs into it. It asks no store."""
+        return self._gateway.shared(Companions).with_theirs(self.own_status())
+
+    def own_status(self) -> Status:
+        """How it is for this database alone."""
         run, settings = self._run, self._gateway.catalog.archive
         if run is None:
             return Status(settings.location, settings.timeline, error=self._failure)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -120,25 +120,34 @@ def restore(
     memory_limit: str | None = None,
 ) -> Restored:
     """Make the directory of an embedded database, which is missing or empty. Raises errors.Error."""
+    with new_directory(path), Replayed.open(timeline, base, path, threads, memory_limit) as replayed:
+        with Changes(timeline, base.start, replayed.gateway.scratch.path) as changes:
+            cut = _Cut(changes, base, target)
+            replayed.apply(cut)
+        replayed.checkpoint()
+        catalog = replayed.gateway.catalog
+        try:
+            sync_directory(path / SHARDS_NAME)
+        except OSError as error:
+            raise file_error(error, f'cannot make "{path}" durable') from None
+        off = replace(catalog.archive, location="", timeline="")
+        # Last: now it is a database.
+        CatalogStore(path).create(replace(catalog, archive=off, position=0, standby=None))
+    return Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
+
+
+@contextmanager
+def new_directory(path: Path) -> Iterator[None]:
+    """While one that is missing or empty is filled. It is as before if that fails. Raises errors.Error."""
     was_there = _check_is_free(path)
     try:
-        with Replayed.open(timeline, base, path, threads, memory_limit) as replayed:
-            with Changes(timeline, base.start, replayed.gateway.scratch.path) as changes:
-                cut = _Cut(changes, base, target)
-                replayed.apply(cut)
-            replayed.checkpoint()
-            catalog = replayed.gateway.catalog
-            try:
-                sync_directory(path / SHARDS_NAME)
-            except OSError as error:
-                raise file_error(error, f'cannot make "{path}" durable') from None
-            off = replace(catalog.archive, location="", timeline="")
-            # Last: now it is a database.
-            CatalogStore(path).create(replace(catalog, archive=off, position=0, standby=None))
-    except BaseException:
+        path.mkdir(0o700, exist_ok=True)
+        yield
+    except BaseException as error:
         _clear(path, was_there)
+        if isinstance(error, OSError):
+            raise file_error(error, f'cannot restore into "{path}"') from None
         raise
-    return Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
 
 
 class _Cut:
