@@ -185,14 +185,15 @@ class Changes:
         self._newest = max(self._ahead, key=lambda one: one.name, default=self._newest)
 
     def _check_goes_on(self) -> None:
-        if not self._ahead or self._ahead[0].after <= self.position:
+        following = next((one for one in self._ahead if one.last > self.position), None)
+        if following is None or following.after <= self.position:
             return
         time_us = max(self.until_us, self._time_us)
         when = f", which is of {shown(time_us)}" if time_us else ""
         raise LogDamagedError(
             f'the log in the archive "{self._timeline.objects.location}" has a gap behind position '
             f"{self.position}{when}",
-            detail=f"It goes on behind position {self._ahead[0].after}, about {shown(self._ahead[0].until_us)}.",
+            detail=f"It goes on behind position {following.after}, about {shown(following.until_us)}.",
             hint="That part has expired, or never came into the archive. Take a moment before the gap, or one behind "
             "the next base backup; SHOW BACKUPS tells which there are.",
         )

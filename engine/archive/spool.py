@@ -18,6 +18,9 @@ from .timeline import Segment
 FOLDER = "archive"
 """In the data directory. It has a spool for the timeline, by its name."""
 
+SMALL_BYTES = 32 << 20
+"""So much is kept on a disk that something else has filled: giving it up would help nobody for long."""
+
 _NEW = "new"
 _OWNER = "owner"
 
@@ -61,7 +64,7 @@ class Spool:
     def is_too_large(self) -> bool:
         """Whether it takes more of the disk than it leaves to the database."""
         try:
-            return self.size_bytes > shutil.disk_usage(self.path).free
+            return self.size_bytes > max(shutil.disk_usage(self.path).free, SMALL_BYTES)
         except OSError:
             return False
 

@@ -12,15 +12,18 @@ Leaves to others: the bytes of objects (`objects.py`) and segments (`records.py`
 from __future__ import annotations
 
 import json
+import logging
 import re
 import secrets
 from bisect import bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime, timedelta
 
-from ..errors import LogDamagedError
+from ..errors import LogDamagedError, OperationalError
 from .objects import Objects
+
+log = logging.getLogger("duckraft.archive")
 
 FORMAT = 1
 """Of manifests."""
@@ -111,6 +114,11 @@ class BaseBackup:
     new_bytes: int
 
     @property
+    def pieces(self) -> set[Piece]:
+        """Those of all its files."""
+        return {piece for file in self.files for piece in file.pieces}
+
+    @property
     def size_bytes(self) -> int:
         """Of the shards' files."""
         return sum(piece.size_bytes for file in self.files for piece in file.pieces)
@@ -137,13 +145,19 @@ class Timeline:
         return _decoded(self.objects.get(key), key)
 
     def bases(self) -> list[BaseBackup]:
-        """All its base backups, oldest first."""
-        return [self.base(id_) for id_ in self.base_ids()]
+        """Its base backups, oldest first. One whose manifest is damaged is left out, unless all are."""
+        ids = self.base_ids()
+        return list(self._undamaged(ids)) or [self.base(id_) for id_ in ids[-1:]]
 
     def newest_base(self) -> BaseBackup | None:
-        """The last of them, if there is any."""
-        ids = self.base_ids()
-        return self.base(ids[-1]) if ids else None
+        """The last of them whose manifest is not damaged, if there is any."""
+        return next(self._undamaged(reversed(self.base_ids())), None)
+
+    def pieces_there(self, base: BaseBackup) -> set[Piece]:
+        """Those of a base backup that the store lists. They are not read."""
+        folders = {piece.key.rpartition("/")[0] for piece in base.pieces}
+        keys = {f"{folder}/{name}" for folder in folders for name in self.objects.names(folder)}
+        return {piece for piece in base.pieces if piece.key in keys}
 
     def add_base(self, base: BaseBackup) -> None:
         """Have a base backup count, whose pieces and log are there."""
@@ -175,6 +189,15 @@ class Timeline:
             if reached is None or (segment.last, segment.until_us) > (position, reached.until_us):
                 reached, position = segment, segment.last
         return reached
+
+    def _undamaged(self, ids: Iterable[str]) -> Iterator[BaseBackup]:
+        for id_ in ids:
+            try:
+                yield self.base(id_)
+            except OperationalError as error:
+                if error.sqlstate not in ("XX001", "58P01"):  # It may have expired since it was listed.
+                    raise
+                log.warning("a base backup is passed over: %s", error.message)
 
     def _in(self, hours: Iterable[str], after: str = "") -> list[Segment]:
         names = (name for hour in hours for name in self.objects.names(f"{self.name}/{LOG}/{hour}", after))

@@ -16,13 +16,13 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
 from ..archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
 from ..catalog.store import decode
-from ..errors import LogDamagedError, OperationalError
+from ..errors import Error, LogDamagedError, OperationalError
 from ..gateway.gateway import Gateway
 from ..storage import interruption
 from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
@@ -64,12 +64,23 @@ class Backup:
         self._id = new_name(source.now_us())
         self._numbers = itertools.count()
         self._known: dict[str, Piece] = {}
+        self._sent: list[str] = []
 
     def take(self, directory: Path, *, is_whole: bool = False) -> BaseBackup:
         """Copy the database in a directory. is_whole: it builds on no earlier one. Raises errors.Error."""
+        try:
+            base = self._take(directory, is_whole=is_whole)
+        except BaseException:
+            with suppress(Error):  # Else each try would fill a store further that has no room for a backup.
+                self._timeline.objects.delete(self._sent)
+            raise
+        self._timeline.add_base(base)
+        return base
+
+    def _take(self, directory: Path, *, is_whole: bool) -> BaseBackup:
         start = self._start()
         before = None if is_whole else self._timeline.newest_base()
-        self._known = {one.digest: one for file in (before.files if before else ()) for one in file.pieces}
+        self._known = {one.digest: one for one in self._timeline.pieces_there(before)} if before else {}
         try:
             with self._gateway.write_lock:
                 data = (directory / CATALOG_NAME).read_bytes()
@@ -95,7 +106,6 @@ class Backup:
         )
         if not self._has_log_from(start):
             raise _busy("the log has got a gap meanwhile")
-        self._timeline.add_base(base)
         return base
 
     def _start(self) -> int:
@@ -135,6 +145,7 @@ class Backup:
                 f"{self._timeline.name}/{BLOCKS}/{self._id}/{next(self._numbers)}", digest, len(data)
             )
             self._timeline.objects.put(piece.key, data)
+            self._sent.append(piece.key)
         return piece
 
     def _tries(self) -> Iterator[None]:

@@ -208,7 +208,7 @@ class Shipper:
         """Ask the archive what it has: all that matters when this node begins to send, else what is new."""
         ids = timeline.base_ids()
         if ids and (self.base is None or self.base.id != ids[-1]):
-            self.base = timeline.base(ids[-1])
+            self.base = timeline.newest_base()
         if sends or self.coverage is None or self.coverage.tip is None:
             starts = [one.after for one in self.spool.waiting[:1]] + [self.base.start if self.base else 0]
             coverage = Coverage().with_segments(timeline.segments(min(starts)))
