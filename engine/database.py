@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from .admin.access import Access
+    from .admin.backups import Backups
     from .admin.coordination import Coordination
     from .admin.failover import Failover
     from .admin.monitoring import Monitoring
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from .admin.replication import Replication
     from .admin.sharding import Sharding
     from .admin.transactions import Transactions
+    from .backup.service import BackupService
     from .catalog.model import Catalog
     from .gateway.cluster import PrimarySession
     from .planner.cache import PlanCache
@@ -52,6 +54,7 @@ class Database:
         stays_here(self)
         gateway.open_alerts_session = self._alerts_session
         gateway.open_session = self._session_beside
+        gateway.open_backups = lambda: self._backup_service
         if gateway.catalog.alerts.defined and gateway.transactions.cluster_log is None:
             gateway.alerts.start()  # A node begins when it serves.
         gateway.catalogs.on_archive = self._follow_archive
@@ -200,6 +203,19 @@ class Database:
         from .admin.monitoring import Monitoring
 
         return Monitoring(self.gateway, self.queries.run)
+
+    @cached_property
+    def backups(self) -> Backups:
+        """The archive, its base backups, and bringing tables back."""
+        from .admin.backups import Backups
+
+        return Backups(self.session)
+
+    @cached_property
+    def _backup_service(self) -> BackupService:
+        from .backup.service import BackupService  # Late: few databases have an archive.
+
+        return BackupService(self.gateway, self.session)
 
     def _alerts_session(self, owner: str) -> Session:
         """A session in which conditions of alerts are looked at, with the rights of their owner."""

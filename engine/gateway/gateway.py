@@ -15,11 +15,12 @@ from contextlib import closing, contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, TypeVar, cast
 
+from ..catalog.archiving import ArchiveSettings
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog, GroupedTable, Table
 from ..catalog.store import CatalogStore, MemoryCatalogStore
 from ..catalog.uncommitted import closed_tables
-from ..errors import Error
+from ..errors import Error, InternalError
 from ..forking import stays_here
 from ..monitoring.monitor import Monitor
 from ..sql.lexer import significant
@@ -30,6 +31,7 @@ from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
 from ..types import quote_string
 from . import user_catalog
+from .archive_settings import texts_of
 from .connections.transactions import SessionTransactions
 from .databases import MAIN, Databases
 from .home import HOME
@@ -48,6 +50,8 @@ if TYPE_CHECKING:
     from ..coordination.store import Store
     from ..transactions.commit_log import ClusterLog
     from .access_control import AccessControl
+    from .backups import Backups
+    from .certificates import Certificate
     from .cluster import Cluster, PrimarySession
     from .groups import Groups
     from .merged_logs import MergedLogs
@@ -106,6 +110,10 @@ class Gateway:
         """Opens a session for a role in which conditions of alerts are looked at; set by whoever has sessions."""
         self.open_session: Callable[[Client], PrimarySession] | None = None
         """Opens one more session on this database; set by whoever has sessions."""
+        self.open_backups: Callable[[], Backups] | None = None
+        """Gives what works with the archive; set by whoever has sessions."""
+        self.certificates: dict[str, tuple[Certificate, ...]] = {}
+        """Those that are in use with `clients`, and with other `nodes`; set by whoever has read them."""
         self.close_tasks: Callable[[], None] = lambda: None
         """Ends the threads that move rows; set by whoever has some."""
         self.standby: StandbyControl | None = None
@@ -123,6 +131,7 @@ class Gateway:
         self._shared: dict[Callable[[Gateway], object], object] = {}
         self.own_settings: dict[str, str] = {}
         """The values of duckraft's settings that are global, where they are not the defaults."""
+        self._shown_archive = ArchiveSettings()
         self.settings_version = 0
         """How often a session has changed a setting of DuckDB's."""
         self.scratch = Scratch.open(directory)
@@ -229,6 +238,13 @@ class Gateway:
                 )
             return self._alerts
 
+    @property
+    def backups(self) -> Backups:
+        """What works with the archive."""
+        if self.open_backups is None:
+            raise InternalError("a database without sessions is asked for its archive")
+        return self.open_backups()
+
     def close_alerts(self) -> None:
         """Look at no rules any more, also if somebody still asks for them."""
         with self._alerts_lock:
@@ -275,6 +291,16 @@ class Gateway:
         with self.system_lock, self.asking(about_rows=False) as connection:
             self.own_settings = {**self.own_settings, name: value}
             user_catalog.show_settings(connection, self.own_settings)
+
+    def show_archive_settings(self) -> None:
+        """The same for those that the catalog in force has, however it has come to this node."""
+        if self.catalog.archive == self._shown_archive:
+            return
+        with self.system_lock, self.asking(about_rows=False) as connection:
+            settings = self.catalog.archive
+            self.own_settings = {**self.own_settings, **texts_of(settings)}
+            user_catalog.show_settings(connection, self.own_settings)
+            self._shown_archive = settings
 
     def asking(self, *, about_rows: bool = True) -> closing[duck.Connection]:
         """A connection for questions about what is there, for any thread at any time.
