@@ -8,14 +8,14 @@ Leaves to others: which changes (`restoring.py`), and finishing what such a cras
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 from ..archive.changes import CatalogChange, Change, Commit
 from ..archive.timeline import BaseBackup, Timeline
 from ..catalog.model import Catalog
 from ..catalog.store import MemoryCatalogStore, decode
-from ..errors import Error, LogDamagedError, OperationalError
+from ..errors import Error, LogDamagedError, QueryCanceledError
 from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
 from ..replication.following import follow
@@ -119,14 +119,17 @@ class Replayed:
         for number, lacking in by_shard.items():
             try:
                 self._run(number, lacking)
+            except QueryCanceledError:
+                raise
             except Error:
                 # DuckDB cannot do everything in one transaction that it did in several.
                 for commit in lacking:
                     self._run_alone(number, commit)
         self.commits += len(commits)
         if self._unwritten_bytes >= 4 * CHECKPOINT_BYTES:
-            with suppress(OperationalError):  # It only saves memory.
-                self.checkpoint()
+            for store in self.gateway.transactions.stores.values():
+                store.checkpoint()  # Until then DuckDB has it all in memory.
+            self._unwritten_bytes = 0
 
     def _run_alone(self, number: int, commit: Commit) -> None:
         try:

@@ -9,7 +9,7 @@ Leaves to others: running the log (`replaying.py`), making a cluster of the dire
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -17,6 +17,7 @@ from pathlib import Path
 from ..archive.changes import Change, Changes, Commit
 from ..archive.objects import Objects
 from ..archive.timeline import BaseBackup, Segment, Timeline, shown, timelines
+from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..errors import DataError, OperationalError
 from ..storage.directory import SHARDS_NAME, file_error, sync_directory
@@ -118,8 +119,12 @@ def restore(
     *,
     threads: int | None = None,
     memory_limit: str | None = None,
+    amend: Callable[[Catalog, Restored], Catalog] = lambda catalog, _: catalog,
 ) -> Restored:
-    """Make the directory of an embedded database, which is missing or empty. Raises errors.Error."""
+    """Make the directory of an embedded database, which is missing or empty. Raises errors.Error.
+
+    amend: gives the catalog that it is to have for the one that was restored.
+    """
     with new_directory(path), Replayed.open(timeline, base, path, threads, memory_limit) as replayed:
         with Changes(timeline, base.start, replayed.gateway.scratch.path) as changes:
             cut = _Cut(changes, base, target)
@@ -131,9 +136,10 @@ def restore(
         except OSError as error:
             raise file_error(error, f'cannot make "{path}" durable') from None
         off = replace(catalog.archive, location="", timeline="")
+        restored = Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
         # Last: now it is a database.
-        CatalogStore(path).create(replace(catalog, archive=off, position=0, standby=None))
-    return Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
+        CatalogStore(path).create(amend(replace(catalog, archive=off, position=0, standby=None), restored))
+    return restored
 
 
 @contextmanager
