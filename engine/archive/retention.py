@@ -62,9 +62,7 @@ def _readable(timeline: Timeline, id_: str) -> BaseBackup | None:
 
 def _is_whole(timeline: Timeline, base: BaseBackup) -> bool:
     """Whether its pieces are there, and the log that makes them one state. Their content is not read."""
-    needed = {piece.key for file in base.files for piece in file.pieces}
-    folders = {key.rpartition("/")[0] for key in needed}
-    if needed - {key for folder in folders for key in _keys(timeline.objects, folder)}:
+    if timeline.pieces_there(base) != base.pieces:
         return False
     position = base.start
     for segment in sorted(_segments(timeline, base.end_us + HOUR_US)):
@@ -86,7 +84,7 @@ def _segments(timeline: Timeline, until_us: int) -> Iterator[Segment]:
 def _expire_pieces(timeline: Timeline, kept: list[BaseBackup], now_us: int) -> None:
     """Those that no manifest names, unless they may be of a base backup that is still being made."""
     objects, blocks = timeline.objects, f"{timeline.name}/{BLOCKS}"
-    needed = {piece.key for base in kept for file in base.files for piece in file.pieces}
+    needed = {piece.key for base in kept for piece in base.pieces}
     long_ago = new_name(now_us - OVERLAP_US)
     for id_, following in pairwise(sorted({*objects.names(blocks), *(base.id for base in kept)})):
         if following < long_ago:
@@ -111,10 +109,9 @@ def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> No
         mark = f"{other.name}/{_EXPIRED}"
         objects.put(mark, base.database_id.encode())
         objects.delete(_keys(objects, f"{other.name}/{BASES}"))
-        for part in (BLOCKS, LOG):
-            for folder in _keys(objects, f"{other.name}/{part}"):
-                objects.delete(_keys(objects, folder))
-        objects.delete(key for key in _leaves(objects, other.name) if key != mark)
+        for key in _keys(objects, other.name):
+            if key != mark:
+                _remove(objects, key)
         objects.delete([mark])
 
 
@@ -143,6 +140,14 @@ def _keys(objects: Objects, folder: str) -> list[str]:
     return [f"{folder}/{name}" for name in objects.names(folder)]
 
 
-def _leaves(objects: Objects, key: str) -> list[str]:
-    """The objects and empty folders below a key, at a request for each."""
-    return [leaf for below in _keys(objects, key) for leaf in _leaves(objects, below)] or [key]
+def _remove(objects: Objects, key: str) -> None:
+    """An object, or a folder with all below it, such as the archives of a cluster's groups."""
+    below = _keys(objects, key)
+    if not below or key.split("/")[-2] in (
+        BLOCKS,
+        LOG,
+    ):  # These have only objects, too many to ask about each.
+        objects.delete(below or [key])
+    else:
+        for each in below:
+            _remove(objects, each)
