@@ -56,6 +56,7 @@ class OrderedSteps(click.Command):
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog="duckraft serve [PATH] serves a database to PostgreSQL's clients and by the line protocol; "
     "duckraft start runs a node of a cluster, duckraft cluster up a whole one on this machine; "
+    "duckraft restore brings one back from its archive; "
     "duckraft tour shows what duckraft does on the flights of New York in 2013.",
 )
 @click.argument("path", required=False, type=click.Path(), envvar="DUCKRAFT_DATABASE")
@@ -232,7 +233,7 @@ def tour_command(shards: int, path: Path | None, chapters: tuple[int, ...], paus
     return _end_quietly_without_reader(lambda: run_tour(shards, path, pause, chapters))
 
 
-OTHERS = ("tour", "serve", "start", "cluster", "completion")
+OTHERS = ("tour", "serve", "start", "cluster", "restore", "completion")
 """First words of command lines that are not about the shell."""
 
 
@@ -253,6 +254,10 @@ def command_for(first_word: str) -> click.Command:
             from .cluster.commands import cluster_command
 
             return cluster_command
+        case "restore":
+            from .restore import restore_command
+
+            return restore_command
         case "completion":
             from .configuration.completion import completion_command
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import traceback
+from collections.abc import Iterable
 from typing import TextIO
 
 from duckraft.engine.errors import Error, InternalError, Notice
@@ -114,3 +115,11 @@ def coloured(text: str, stream: TextIO, theme: Theme = THEMES["light"]) -> str:
     if not wants_colour(stream):
         return text
     return _WHAT_IT_IS.sub(lambda found: theme.paint(theme.error, found[0]), text, count=1)
+
+
+def print_table(rows: Iterable[tuple[str, ...]]) -> None:
+    """Columns one below the other, two blanks between them."""
+    rows = list(rows)
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        print("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())

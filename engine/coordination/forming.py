@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from math import gcd
 
 
@@ -34,6 +35,35 @@ def new_groups(
     return formed
 
 
+def laid_out(
+    replicas: Mapping[str, int], now: Mapping[str, Sequence[str]], zones: Mapping[str, str]
+) -> dict[str, tuple[str, ...]]:
+    """The nodes of groups that are to share the nodes of `zones` evenly, each with so many replicas if it can.
+
+    now: where they are. Of nodes that are equally good, a group keeps those.
+    """
+    uses = Counter[str]()
+
+    def rank(node: str, nodes: Sequence[str], group: str) -> tuple[int, int, bool]:
+        return _neighbours(node, nodes, zones), uses[node], node not in now[group]
+
+    layout: dict[str, tuple[str, ...]] = {}
+    for group, count in replicas.items():
+        nodes: tuple[str, ...] = ()
+        while len(nodes) < min(count, len(zones)):
+            nodes += (
+                min((one for one in zones if one not in nodes), key=partial(rank, nodes=nodes, group=group)),
+            )
+        layout[group] = nodes
+        uses.update(nodes)
+    return layout
+
+
+def _neighbours(node: str, nodes: Sequence[str], zones: Mapping[str, str]) -> int:
+    """How many of some nodes are in the zone of another."""
+    return sum(zones[other] == zones[node] for other in nodes) if zones[node] else 0
+
+
 def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
     """The nodes of the fewest groups by which all keep the same share."""
     ring = [*nodes, *nodes]
@@ -47,8 +77,7 @@ def _group_of(
     nodes = [first]
 
     def rank(node: str) -> tuple[int, int, bool]:
-        neighbours = sum(zones[other] == zones[node] for other in nodes) if zones[node] else 0
-        return neighbours, uses[node], node not in alone
+        return _neighbours(node, nodes, zones), uses[node], node not in alone
 
     while len(nodes) < replicas:
         nodes.append(min((node for node in zones if node not in nodes), key=rank))

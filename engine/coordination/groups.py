@@ -87,6 +87,10 @@ class GroupRecords:
             )
         return group
 
+    def begin_with(self, groups: Sequence[Group], *, timeout_s: float = TIMEOUT_S) -> None:
+        """Note the groups with which a cluster is founded."""
+        self._store.commit(Transaction(then=tuple(map(_put, groups))), timeout_s=timeout_s)
+
     def form(self, zones: Mapping[str, str], replicas: int, *, timeout_s: float = TIMEOUT_S) -> None:
         """Note groups for the nodes that keep none, unless they are too few. zones, replicas: as for `new_groups`."""
         known = self.read(timeout_s=timeout_s)

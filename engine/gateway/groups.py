@@ -90,6 +90,15 @@ class Groups(Protocol):
         ...
 
 
+def groups_used(catalog: Catalog) -> set[str]:
+    """The groups that have shards of tables, or may come to have some, by their folded names."""
+    used = [one.groups for one in catalog.grouped.values()]
+    used += [(*task.groups, *task.wanted.groups) for task in catalog.resharding.unfinished]
+    for level in () if catalog.uncommitted is None else catalog.uncommitted.levels:
+        used += [one.groups for one in level.before.grouped.values()]
+    return {group.lower() for groups in used for group in groups}
+
+
 def tables_in(catalog: Catalog, group: str) -> Sequence[str]:
     """The tables that have shards in a group, or are on their way there: while there are some, it cannot be dropped."""
     used = [(one.table.name, one.groups) for one in catalog.grouped.values()]

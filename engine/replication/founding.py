@@ -15,7 +15,9 @@ from functools import partial
 from pathlib import Path
 
 from ..catalog.store import CatalogStore
+from ..coordination.outline import Outline, group_in, home_in
 from ..errors import OperationalError, invariant
+from ..gateway.groups import groups_used
 from ..gateway.instance import open_instance
 from ..raft.disk_log import DiskLog
 from ..raft.membership import Membership
@@ -38,8 +40,18 @@ log = logging.getLogger("duckraft.replica")
 
 
 def check_source(source: Path) -> None:
-    """Raise errors.Error unless a cluster can be founded from a directory now."""
-    _open(source).close()
+    """Raise errors.Error unless a cluster can be founded from a directory now, which may be a restored cluster's."""
+    with _open(home_in(source)) as home:
+        used = groups_used(CatalogStore(home.path).load())
+    there = {
+        one.name.lower() for one in Outline.in_directory(source).groups if group_in(source, one).exists()
+    }
+    if missing := sorted(used - there):
+        raise OperationalError(
+            f'"{source}" lacks the groups that keep some of its tables: {", ".join(missing)}',
+            sqlstate="58P01",
+            hint="Name the whole directory that `duckraft restore` has made.",
+        )
 
 
 def found_from(
@@ -109,8 +121,10 @@ def _copy_file(source: str, target: str) -> None:
 
 
 def _leave_behind(new: Path) -> None:
-    """Take from a copy's catalog what belongs to the source alone."""
+    """Take from a copy's catalog what belongs to the source alone. A trial must not write into its archive."""
     store = CatalogStore(new)
     catalog = store.load()
-    if catalog.position:
-        store.save(replace(catalog, position=0))
+    if catalog.archive.location:
+        log.warning("the new cluster has no archive: SET GLOBAL archive begins a timeline for it")
+    if catalog.position or catalog.archive.location:
+        store.save(replace(catalog, position=0, archive=replace(catalog.archive, location="", timeline="")))

@@ -26,6 +26,7 @@ from duckraft.engine.replication.journal import SETTINGS, BaseBackupNeededError,
 from duckraft.engine.replication.replica import Replica
 from duckraft.engine.storage.directory import JOURNAL_NAME
 
+from .carried_time import CLOCK
 from .high_water import HighWaterMarks
 from .links.links import Links
 from .links.services import Peer
@@ -80,7 +81,7 @@ class Data:
         self._closing = threading.Event()
         files = DiskLog.open(path / JOURNAL_NAME, cluster=me.cluster, server=me.number, first=Membership())
         channel = RaftChannel(links, CHANNEL)
-        self.journal = Journal(me.number, files, channel, settings=settings_on(path))
+        self.journal = Journal(me.number, files, channel, settings=settings_on(path), clock=CLOCK)
         try:
             if not is_copy:
                 high_water.check(_GROUP, self.journal.driver.status())

@@ -4,6 +4,8 @@
     secret         what the nodes share, if it was made here (`secret.py`)
     coordination/  its copy of the coordination store (`coordination.py`, `etcd.py`)
     database/      the database
+    groups/ID/     such a directory for each group that it keeps (`groups/supervisor.py`)
+    prepared       in that of a restored group: the database is there before the group is founded (`founding.py`)
     running        there while the node runs, and left behind by one that fails
     copied         there while the database is another node's, and lacks what was committed meanwhile
     removed        there once the node knows that it belongs to the cluster no longer
@@ -24,6 +26,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from duckraft.engine.coordination.outline import home_in
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage.directory import (
     CATALOG_NAME,
@@ -36,6 +39,7 @@ from duckraft.engine.storage.directory import (
 from .links.identity import JOINING, NodeIdentity
 
 FILE_NAME = "node.json"
+COORDINATION_NAME, DATABASE_NAME, GROUPS_NAME = "coordination", "database", "groups"
 FORMAT = 1
 _RUNNING = "running"
 _COPIED = "copied"
@@ -67,7 +71,7 @@ class NodeDirectory:
         Raises DirectoryInUseError, OperationalError for the directory of another node, or of one that was removed.
         """
         path = path.absolute()
-        if (path / CATALOG_NAME).exists() and not (path / FILE_NAME).exists():
+        if (home_in(path) / CATALOG_NAME).exists() and not (path / FILE_NAME).exists():
             raise OperationalError(
                 f'"{path}" holds a database that belongs to no cluster',
                 sqlstate="58P01",

@@ -23,13 +23,14 @@ from duckraft.engine.errors import (
     invariant,
 )
 from duckraft.engine.raft.membership import Change
-from duckraft.engine.replication import base_backup, founding
+from duckraft.engine.replication import base_backup
 
 from ..address import Address
+from . import founding
 from .attendance import Attendance
 from .coordination import Coordination, OwnCoordination
 from .data import Data, copy_files
-from .directory import NodeDirectory
+from .directory import COORDINATION_NAME, DATABASE_NAME, NodeDirectory
 from .etcd import EtcdCoordination, cluster_to_join, found, open_etcd
 from .high_water import HighWaterMarks
 from .joining import Admission, join, promote
@@ -39,8 +40,6 @@ from .links.links import Links
 from .options import MemberOptions
 from .secret import read_secret
 
-_COORDINATION = "coordination"
-_DATABASE = "database"
 _LOOK_S = 1.0
 
 log = logging.getLogger("duckraft.node")
@@ -70,7 +69,7 @@ class ClusterMember:
         # What is given may still change.
         self._others = others if len(others) < len(options.join) else options.join
         self.directory = running.enter_context(NodeDirectory.open(options.data, options.name))
-        self._files = self.directory.path / _DATABASE
+        self._files = self.directory.path / DATABASE_NAME
         self._check_same_store()
         self._etcd = None if options.etcd is None else running.enter_context(open_etcd(options.etcd))
         me = self.directory.identity
@@ -110,18 +109,10 @@ class ClusterMember:
 
     def _found(self) -> None:
         """Begin a cluster with this node alone. Until it is entered as a member, it may begin anew."""
-        self._forget_attempts()
         me, options = self.links.me, self._options
-        if options.source is None:
-            base_backup.found(self._files, me.cluster, me.number, options.shards)
-        else:
-            log.info('copies the database in "%s"', options.source)
-            founding.found_from(
-                *(options.source, self._files, me.cluster, me.number),
-                shards=options.shards,
-                threads=options.threads,
-                memory_limit=options.memory_limit,
-            )
+        founding.check(self.directory.path, options.source)
+        self._forget_attempts(keeps_files=founding.has_files(self.directory.path))
+        outline = founding.make_files(self.directory.path, me, options)
         self._coordinate(founds=True)
         self._take_part()
         self.address = self._listen()
@@ -132,6 +123,7 @@ class ClusterMember:
             except StoreUnavailableError:
                 continue
         invariant(member.number == me.number, "who founds a cluster is its first member")
+        founding.enter(outline, self.coordination.store, me)
         addresses = {me.number: self.address}
         self.directory.join(me.cluster, me.number, addresses, uses_etcd=self._etcd is not None)
         self._attend()
@@ -190,7 +182,7 @@ class ClusterMember:
         promote([self.coordination, self.data.journal.driver], self.links.me.number, self._check)
 
     def _coordinate(self, *, founds: bool = False) -> None:
-        directory = self.directory.path / _COORDINATION
+        directory = self.directory.path / COORDINATION_NAME
         self.coordination: Coordination = self._running.enter_context(
             OwnCoordination(directory, self.links, self.high_water, founds=founds)
             if self._etcd is None
@@ -242,12 +234,13 @@ class ClusterMember:
         address = self.links.listen(Address.parse(self._options.listen))
         return self._options.advertise or str(address)
 
-    def _forget_attempts(self) -> None:
+    def _forget_attempts(self, *, keeps_files: bool = False) -> None:
         """Remove what is left of attempts to become a member that came to nothing."""
-        for folder in (self.directory.path / _COORDINATION, self._files):
-            shutil.rmtree(folder, ignore_errors=True)
+        for name in (COORDINATION_NAME,) if keeps_files else (COORDINATION_NAME, DATABASE_NAME):
+            shutil.rmtree(self.directory.path / name, ignore_errors=True)
+        founding.forget_groups(self.directory.path)
 
 
 def set_files_aside(data: Path) -> None:
     """The files of a node cannot follow the others any more: when it starts again, it takes a copy."""
-    base_backup.set_aside(data / _DATABASE)
+    base_backup.set_aside(data / DATABASE_NAME)

@@ -24,11 +24,14 @@ from ..address import Address
 from ..server import Server
 from ..serving import Announce, prepare_process, serve_clients
 from .alerts import SharedAlerts
+from .archiving import ClusterArchiving
 from .balancer import Balancer
 from .cluster import NodeCluster
 from .duties import Duties
+from .groups.archiving import GroupArchiving
 from .groups.groups import NodeGroups
 from .groups.settling import Settling
+from .groups.spreading import Spreading
 from .groups.standing import Told
 from .groups.upkeep import Home
 from .groups.warming import warm_up
@@ -40,6 +43,7 @@ from .sessions import NodeSessions
 
 _HAND_OVER_S = 2.0
 _ROOM_S = 10.0
+_SPREAD_S = 1.0
 _TASKS_S = 0.1
 """How soon a node that has become the primary goes on with tasks: statements may wait at a fence of one."""
 _GROUP_REST_S = 0.2
@@ -92,10 +96,12 @@ def _run(options: NodeOptions, announce: Announce) -> None:
     with ExitStack() as running:
         sessions: list[NodeSessions] = []
         told: list[Told] = []
+        archiving: list[GroupArchiving] = []
 
         def prepare(links: Links) -> None:
             sessions.append(NodeSessions(links))
             told.append(Told(links))
+            archiving.append(GroupArchiving(links))
 
         member = ClusterMember(options.member, running, prepare=prepare, failed=ending.fail)
         running.callback(sessions[0].exchange.close)
@@ -103,16 +109,22 @@ def _run(options: NodeOptions, announce: Announce) -> None:
         running.callback(duties.close)
         told[0].know(member.data.replica, duties)
         if options.group_program:
-            groups = _groups(member, options, duties)
+            spreading = Spreading(member.data.database, member.coordination.store)
+            groups = _groups(member, options, duties, spreading)
             running.callback(groups.close)
             member.data.replica.gateway.groups = groups
             running.callback(Settling(member.data.database).close)
+            running.callback(
+                ClusterArchiving(member.data.replica.gateway, groups, lambda: duties.state.texts).close
+            )
+            running.callback(Repeating("restored groups", spreading.look, _SPREAD_S).close)
         if options.member.cluster is None:
             running.callback(lambda: member.data.database.gateway.close_tasks())
             running.callback(Repeating("tasks", member.data.database.resume_tasks, _TASKS_S).close)
             note = partial(duties.events.note, "balancing", options.member.name)
             running.callback(Balancer(member.data.database, note).close)
         else:
+            archiving[0].gateway = member.data.replica.gateway
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
             member.data.replica.pacing.rest_s = _GROUP_REST_S
             warm_up(member.data.database, allows_files=options.clients.allow_files)
@@ -163,7 +175,7 @@ def _take_up(member: ClusterMember, sessions: NodeSessions) -> Duties:
     return duties
 
 
-def _groups(member: ClusterMember, options: NodeOptions, duties: Duties) -> NodeGroups:
+def _groups(member: ClusterMember, options: NodeOptions, duties: Duties, spreading: Spreading) -> NodeGroups:
     """Have the node keep its part of the groups."""
     replica = member.data.replica
     return NodeGroups(
@@ -172,7 +184,7 @@ def _groups(member: ClusterMember, options: NodeOptions, duties: Duties) -> Node
         options,
         GroupRecords(member.coordination.store),
         replica.gateway.access.may_everything,
-        Home(lambda: replica.is_primary, duties.state.values, lambda: duties.state.members),
+        Home(lambda: replica.is_primary, duties.state.values, lambda: duties.state.members, spreading.is_due),
     )
 
 

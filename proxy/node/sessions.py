@@ -42,6 +42,7 @@ from ..lines import requests
 from ..lines.connection import LinesConnection, Message, wishes_of
 from ..lines.states import State
 from ..server import Server
+from .carried_time import Carrier, CarryingWire
 from .exchange import Exchange
 from .links.links import Links
 from .links.services import Peer
@@ -104,7 +105,7 @@ class NodeSessions:
                 error.message, sqlstate="57P03", detail=error.detail, hint=error.hint, retryable=True
             ) from None
         connected.setblocking(False)
-        wire = Wire(Target(f"node-{node}", sslmode="disable"), connected)
+        wire = CarryingWire(Target(f"node-{node}", sslmode="disable"), connected)
         wire.established()
         wire.max_line_bytes, wire.takes_arrow = _LINE_BYTES_MAX, takes_rows
         session = NodeSession(wire, takes_rows=takes_rows)
@@ -228,7 +229,15 @@ class NodeConnection(LinesConnection):
         """The name of the rows that it offers to other nodes."""
         self._state = State.READY
         self.is_heard_first = False
-        self._reader = requests.Reader(_LINE_BYTES_MAX, _read_line)
+        self._reader = requests.Reader(_LINE_BYTES_MAX, self._read)
+        self._carrier = Carrier()
+
+    def _read(self, line: bytes) -> requests.Request | None:
+        return None if self._carrier.takes(line) else _read_line(line)
+
+    def send(self, data: bytes) -> None:
+        """As `Connection.send`, for whole lines."""
+        super().send(self._carrier.before(data))
 
     def greet(self) -> None:
         """Nothing has to be said, since both ends know each other."""

@@ -21,7 +21,7 @@ import click
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 
 from .. import exit_codes
-from ..messages import describe, visible
+from ..messages import describe, print_table, visible
 from .grouping import form_groups
 from .local import LocalNode, find_node, find_nodes, make_nodes, wait_until_they_serve
 from .probe import ask
@@ -128,7 +128,7 @@ def _up(
     groups = [] if replicas is None else form_groups(found, replicas, _STARTED_S)
     count = "1 node serves" if len(found) == 1 else f"{len(found)} nodes serve"
     print(f"{count} after {time.monotonic() - started_at:.1f} s. Connect to any of them:")
-    _print_table((node.name, _psql(node.settings), _duckraft(node.settings)) for node in found)
+    print_table((node.name, _psql(node.settings), _duckraft(node.settings)) for node in found)
     if groups:
         print(f"Tables with SHARD BY are spread over {', '.join(groups)}")
     if found and (page := found[0].settings.get("http")):
@@ -162,7 +162,7 @@ def _status(folder: Path) -> None:
                 ",".join(settings.get("lines", ())),
             )
         )
-    _print_table(rows)
+    print_table(rows)
 
 
 @cluster_command.command("start")
@@ -306,11 +306,3 @@ def _psql(settings: dict[str, Any]) -> str:
 def _duckraft(settings: dict[str, Any]) -> str:
     address = next(iter(settings.get("lines", ())), "")
     return f"duckraft duckraft://{address}" if address else ""
-
-
-def _print_table(rows: Iterable[tuple[str, ...]]) -> None:
-    """Columns one below the other, two blanks between them."""
-    rows = list(rows)
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for row in rows:
-        print("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())

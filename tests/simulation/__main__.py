@@ -9,7 +9,17 @@ from functools import partial
 
 import click
 
-from . import groups, memtable, raft, raft_bugs, resharding, resharding_faults, two_phase, two_phase_faults
+from . import (
+    groups,
+    memtable,
+    raft,
+    raft_bugs,
+    resharding,
+    resharding_faults,
+    restoring,
+    two_phase,
+    two_phase_faults,
+)
 from .sweep import Simulated, live_through, sweep
 
 SECONDS = 10.0
@@ -78,6 +88,12 @@ _add(
     "Rows that move while they are in use, with failovers, deposed coordinators, and lost and late requests.",
     resharding.Simulation,
     resharding_faults.Bug,
+)
+_add(
+    "restoring",
+    "The home database and its groups, restored to one time although their clocks differ and jump.",
+    restoring.Simulation,
+    restoring.Bug,
 )
 
 if __name__ == "__main__":

@@ -70,7 +70,7 @@ class NodeGroups:
         self._known = records.read(serializable=True)
         self._supervisor = Supervisor(me, options, records, self._known)
         self._looking = Repeating("groups' primaries", self._look, _LOOK_S)
-        self._upkeep = Upkeep(home, records, self._all_guests)
+        self._upkeep = Upkeep(home, records, self.guests)
         self._following = KeptMirror("groups", records.follow, self._take)
 
     def close(self) -> None:
@@ -85,6 +85,10 @@ class NodeGroups:
     def names(self) -> Sequence[str]:
         """Those that there are, by name."""
         return [group.name for group in self._known.groups]
+
+    def known(self) -> Sequence[Group]:
+        """Those that there are, as they are noted."""
+        return self._known.groups
 
     def states(self) -> Sequence[GroupState]:
         """How they are, by name, as their nodes tell."""
@@ -157,7 +161,7 @@ class NodeGroups:
                 self._guests[group.id] = Guest(self._me, self._credentials, latest)
             return self._guests[group.id]
 
-    def _all_guests(self) -> Sequence[Guest]:
+    def guests(self) -> Sequence[Guest]:
         """This node in the clusters of all groups that are founded."""
         return [self._guest(group) for group in self._known.groups if group.is_founded]
 

@@ -18,6 +18,7 @@ from duckraft.engine.types import quote_identifier
 
 from ..links.identity import Credentials, NodeIdentity
 from ..links.links import Links
+from ..links.requests import Answer
 from ..sessions import NodeSession, NodeSessions
 from .standing import Standing, ask_standing
 
@@ -92,14 +93,24 @@ class Guest:
         """Run statements at the primary, as who may do everything. Raises errors.Error."""
         session = self.open_session(Client(), _RUN_S)
         if session is None:
-            raise OperationalError(
-                f'the group "{self.group.name}" has no primary at the moment',
-                sqlstate="57P03",
-                retryable=True,
-            )
+            raise self._no_primary()
         with session:
             for statement in statements:
                 session.execute(statement).close()
+
+    def ask(self, service: str, request: bytes, timeout_s: float) -> Answer:
+        """What the primary answers, as `Links.ask` gives it. Raises errors.Error."""
+        with self._asking:
+            self.standing()
+            primary = self._primary
+        if primary is None:
+            raise self._no_primary()
+        return self._links.ask(primary.number, service, request, timeout_s)
+
+    def _no_primary(self) -> OperationalError:
+        return OperationalError(
+            f'the group "{self.group.name}" has no primary at the moment', sqlstate="57P03", retryable=True
+        )
 
     def release(self, members: Iterable[str]) -> None:
         """Have some belong to the group's cluster no longer, whether they are there or not. Raises errors.Error."""

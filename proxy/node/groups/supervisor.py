@@ -16,12 +16,12 @@ from contextlib import suppress
 from duckraft.engine.coordination.groups import GroupRecords, KnownGroups
 from duckraft.engine.errors import StoreUnavailableError
 
+from ..directory import GROUPS_NAME
 from ..links.identity import NodeIdentity
 from ..options import NodeOptions
 from ..repeating import Repeating
 from .group_node import GroupNode
 
-_FOLDER = "groups"
 _LOOK_S = 0.2
 
 log = logging.getLogger("duckraft.groups")
@@ -60,7 +60,7 @@ class Supervisor:
         self._stop([id_ for id_ in self._processes if id_ not in mine])
         for group in mine.values():
             if group.id not in self._processes:
-                folder = self._options.member.data / _FOLDER / group.id
+                folder = self._options.member.data / GROUPS_NAME / group.id
                 self._processes[group.id] = GroupNode(self._me, self._options, self._records, folder)
             with suppress(StoreUnavailableError):  # The others may need nothing of it.
                 self._processes[group.id].look(group)
@@ -78,7 +78,7 @@ class Supervisor:
         latest = self._records.read()  # What this node has heard may be old: it may have come back since.
         for id_ in [id_ for id_, nodes in latest.left.items() if self._me.name in nodes]:
             self._stop([id_] if id_ in self._processes else [])
-            folder = self._options.member.data / _FOLDER / id_
+            folder = self._options.member.data / GROUPS_NAME / id_
             if folder.exists():
                 log.info("removes the files of a group that has left this node: %s", folder)
                 shutil.rmtree(folder, ignore_errors=True)

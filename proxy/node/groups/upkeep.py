@@ -40,11 +40,15 @@ _OF_HOME = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Home:
-    """The home cluster, as this node knows it now. settings: with their values."""
+    """The home cluster, as this node knows it now. settings: with their values.
+
+    is_spreading: whether restored groups are still to take the nodes that have none.
+    """
 
     is_primary: Callable[[], bool]
     settings: Callable[[], Mapping[str, str]]
     members: Callable[[], Sequence[Member]]
+    is_spreading: Callable[[], bool] = lambda: False
 
 
 class Upkeep:
@@ -95,6 +99,8 @@ class Upkeep:
             return
         self._calm = zones, self._calm[1] + 1 if self._calm[0] == zones else 0
         if self._home.settings().get("balancing") == "on" and self._calm[1] < _CALM_LOOKS:
+            return
+        if self._home.is_spreading():
             return
         self._records.form(zones, replicas)
         self._formed = zones, replicas

@@ -8,15 +8,15 @@ first use, so that `import duckraft` costs nothing for a caller that only wants 
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from duckraft.engine.admin.strategies import (
-        ConsistentHash as ConsistentHash,
-        Directory as Directory,
-        Evenly as Evenly,
-        Hash as Hash,
-        Range as Range,
-        Reference as Reference,
-    )
+    from duckraft.engine.admin.strategies import ConsistentHash as ConsistentHash
+    from duckraft.engine.admin.strategies import Directory as Directory
+    from duckraft.engine.admin.strategies import Evenly as Evenly
+    from duckraft.engine.admin.strategies import Hash as Hash
+    from duckraft.engine.admin.strategies import Range as Range
+    from duckraft.engine.admin.strategies import Reference as Reference
     from duckraft.engine.dbapi import connect
+    from duckraft.engine.restore import list_backups as list_backups
+    from duckraft.engine.restore import restore as restore
     from duckraft.engine.version import __version__
 
 __all__ = ["__version__", "connect"]
@@ -33,6 +33,10 @@ def __getattr__(name: str) -> Any:
         from duckraft.engine import dbapi
 
         return getattr(dbapi, name)
+    if name in _RESTORING:
+        from duckraft.engine import restore
+
+        return getattr(restore, name)
     if name in _STRATEGIES:
         from duckraft.engine.admin import strategies
 
@@ -48,7 +52,7 @@ def __getattr__(name: str) -> Any:
 def __dir__() -> list[str]:
     from duckraft.engine.dbapi.members import MEMBERS
 
-    return sorted({*__all__, *_DBAPI_NAMES, *_STRATEGIES, *MEMBERS})
+    return sorted({*__all__, *_DBAPI_NAMES, *_RESTORING, *_STRATEGIES, *MEMBERS})
 
 
 def _connect(
@@ -88,4 +92,5 @@ _DBAPI_NAMES = frozenset(
     }
 )  # fmt: skip
 _PACKAGES = frozenset({"engine", "proxy", "shell"})
+_RESTORING = frozenset({"restore", "list_backups"})
 _STRATEGIES = frozenset({"Hash", "ConsistentHash", "Range", "Directory", "Evenly", "Reference"})

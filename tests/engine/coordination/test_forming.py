@@ -7,7 +7,7 @@ from string import ascii_lowercase
 
 import pytest
 
-from duckraft.engine.coordination.forming import new_groups
+from duckraft.engine.coordination.forming import laid_out, new_groups
 
 
 def formed(zones: str, replicas: int, *groups: str) -> list[str]:
@@ -51,3 +51,21 @@ def test_every_node_gets_a_group_that_has_as_many_zones_as_it_can() -> None:
         for nodes in groups:
             assert len(set(nodes)) == 3
             assert {zones[ascii_lowercase.index(node)] for node in nodes} == set(zones)
+
+
+@pytest.mark.parametrize(
+    ("zones", "now", "wanted"),
+    [
+        ("-", ["a", "a"], ["a", "a"]),
+        ("--", ["a", "a"], ["ab", "ab"]),
+        ("------", ["a", "a"], ["abc", "def"]),
+        ("----", ["bcd", "abc"], ["bcd", "abc"]),
+        ("112233", ["a", "a"], ["ace", "bdf"]),
+    ],
+)
+def test_restored_groups_share_the_nodes_that_there_are(
+    zones: str, now: list[str], wanted: list[str]
+) -> None:
+    by_node = {node: zone.strip("-") for node, zone in zip(ascii_lowercase, zones, strict=False)}
+    layout = laid_out({"g1": 3, "g2": 3}, {"g1": now[0], "g2": now[1]}, by_node)
+    assert ["".join(nodes) for nodes in layout.values()] == wanted

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import duckdb
@@ -15,10 +16,12 @@ from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import exactly
+from duckraft.engine.storage.log_clock import LogClock
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines import sent_rows
 from duckraft.proxy.lines.connection import LinesConnection
+from duckraft.proxy.node.carried_time import Carrier, CarryingWire
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSessions
@@ -197,3 +200,15 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
             session.whose = whose
             with pytest.raises(OperationalError, match=f"^{told} is no primary"):
                 session.execute("SELECT 1")
+
+
+def test_the_time_goes_along_in_both_directions(serving_pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    here, there = LogClock(lambda: 100), LogClock(lambda: 5)
+    monkeypatch.setattr("duckraft.proxy.node.sessions.CarryingWire", partial(CarryingWire, clock=here))
+    monkeypatch.setattr("duckraft.proxy.node.sessions.Carrier", partial(Carrier, there))
+    with serving_pair.here.open(2, Client(), 30) as session:
+        here.next_us()
+        assert (session.execute("SELECT 1").fetchall(), there.next_us()) == ([(1,)], 101)
+        with pytest.raises(ProgrammingError):
+            session.execute("FROM missing")
+        assert here.next_us() == 102

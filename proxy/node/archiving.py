@@ -1,0 +1,205 @@
+"""Has the archive of a cluster's database get the cluster's outline, and its groups archive beside it.
+
+The primary tells each group once a second where it is to archive, and hears how that goes. A restore goes no further
+than the part whose archive ends first, so those that are idle are made to say so whenever another has committed.
+Promises: a group that does not archive, or cannot be asked, shows as an error in the status of the cluster's archive.
+Leaves to others: where all that lies (`duckraft.engine.backup.outlines`), what a group does (`groups/archiving.py`).
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from duckraft.engine.admin.clustered import cluster_of
+from duckraft.engine.backup.companions import Companions
+from duckraft.engine.coordination.cluster_settings import SETTINGS
+from duckraft.engine.coordination.outline import GroupOutline, Outline
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.gateway.gateway import Gateway
+from duckraft.engine.storage import interruption
+
+from .carried_time import CLOCK
+from .groups.archiving import Wish, archiver_of, tell_group, turn_off
+from .groups.groups import NodeGroups
+from .groups.guest import Guest
+from .repeating import Repeating
+
+if TYPE_CHECKING:
+    from duckraft.engine.backup.archiver import Status
+
+_LOOK_S = 1.0
+_NUDGE_S = 0.5
+"""For so long the store is waited for when an idle part is to say that it is."""
+_PATIENCE_S = 10.0
+"""A failover, or the founding of a group, is no fault of the archive."""
+_FLUSH_S = 60.0
+_AGAIN_S = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class _Heard:
+    """What a group has told last, and when. failure: why it has not told anything since."""
+
+    at_s: float
+    status: Status | None = None
+    failure: str = ""
+
+
+class ClusterArchiving:
+    """Of one node, until `close`: a `Companion` of its database. settings: those of the cluster that were set."""
+
+    def __init__(
+        self, gateway: Gateway, groups: NodeGroups, settings: Callable[[], Mapping[str, str]]
+    ) -> None:
+        self._gateway = gateway
+        self._groups = groups
+        self._settings = settings
+        self._heard: dict[str, _Heard] = {}
+        """By the ids of the groups."""
+        self._turned_off: set[str] = set()
+        self._positions: dict[str, int] = {}
+        self._wanted_us = 0
+        """How far the archives of all parts should go."""
+        self._noting = threading.Lock()
+        self._noted: tuple[str, Outline] | None = None
+        self._unsent: list[tuple[int, Outline]] = []
+        self._failure = ""
+        gateway.shared(Companions).append(self)
+        self._repeating = Repeating("cluster's archive", self.look, _LOOK_S)
+
+    def close(self) -> None:
+        """End it. Closing twice is fine."""
+        self._repeating.close()
+
+    def look(self) -> None:
+        """Do what is to be done now."""
+        if not cluster_of(self._gateway).is_primary:
+            self._heard, self._turned_off, self._noted = {}, set(), None
+        elif not self._gateway.catalog.archive.location:
+            self._heard = {}
+            self._turn_off()
+        else:
+            self._turned_off = set()
+            self._keep_up()
+            with suppress(Error):
+                self._note_outline()
+
+    def back_up(self, *, is_whole: bool) -> None:
+        """As `Companion.back_up`."""
+        self._note_outline()
+        if self._groups.known():
+            settings = self._gateway.catalog.archive
+            self._tell_all(Wish(settings, CLOCK.next_us(), backs_up=True, is_whole=is_whole), lambda _: True)
+            now_us = CLOCK.next_us()
+            self._tell_all(Wish(settings, now_us, _FLUSH_S), lambda status: status.until_us >= now_us)
+            archiver_of(self._gateway).flush(_FLUSH_S)
+
+    def statuses(self, own: Status) -> Mapping[str, Status]:
+        """As `Companion.statuses`."""
+        if not cluster_of(self._gateway).is_primary or not self._gateway.catalog.archive.location:
+            return {}
+        now_s = time.monotonic()
+        fine = replace(own, lag_s=0.0, waiting_bytes=0, gaps=0, error="")
+        found = {"the cluster's settings": replace(fine, error=self._failure)}
+        for group in self._groups.known():
+            heard = self._heard.setdefault(group.id, _Heard(now_s))
+            status, silent_s = heard.status or fine, now_s - heard.at_s
+            if silent_s > _PATIENCE_S:
+                status = replace(
+                    status, lag_s=status.lag_s + silent_s, error=heard.failure or "it does not answer"
+                )
+            found[f'the group "{group.name}"'] = status
+        return found
+
+    def _keep_up(self) -> None:
+        """Hear how all are, and have those catch up that were behind another's commits at the last look."""
+        guests, archiver = self._groups.guests(), archiver_of(self._gateway)
+        if not guests:
+            return
+        told = {"": archiver.own_status()}
+        if told[""].until_us < self._wanted_us:
+            with suppress(Error):
+                archiver.flush(_NUDGE_S)
+        wish = Wish(self._gateway.catalog.archive, flush_s=_NUDGE_S, until_us=self._wanted_us)
+        for guest in guests:
+            with suppress(Error):
+                told[guest.group.id] = self._tell(guest, wish)
+        for id_, status in told.items():
+            if self._positions.get(id_) != status.position:
+                self._positions[id_] = status.position
+                self._wanted_us = max(self._wanted_us, status.until_us)
+
+    def _tell_all(self, wish: Wish, is_done: Callable[[Status], bool]) -> None:
+        """Raises errors.Error, which names the group."""
+        for guest in self._groups.guests():
+            ends_at = time.monotonic() + _PATIENCE_S
+            while True:
+                try:
+                    status = self._tell(guest, wish)
+                    break
+                except Error as error:
+                    if not error.retryable or time.monotonic() > ends_at:
+                        raise _lacks(guest, error.message, error.sqlstate) from None
+                interruption.check()
+                time.sleep(_AGAIN_S)
+            if not is_done(status):
+                raise _lacks(guest, status.error or "the store takes too long", "58030")
+
+    def _tell(self, guest: Guest, wish: Wish) -> Status:
+        id_ = guest.group.id
+        try:
+            status = tell_group(guest, wish)
+        except Error as error:
+            self._heard[id_] = replace(
+                self._heard.get(id_) or _Heard(time.monotonic()), failure=error.message
+            )
+            raise
+        self._heard[id_] = _Heard(time.monotonic(), status)
+        return status
+
+    def _turn_off(self) -> None:
+        for guest in self._groups.guests():
+            if guest.group.id not in self._turned_off:
+                with suppress(Error):
+                    turn_off(guest)
+                    self._turned_off.add(guest.group.id)
+
+    def _note_outline(self) -> None:
+        """Raises errors.Error; what has changed keeps its time until the store takes it."""
+        from duckraft.engine.backup.outlines import add_outline  # Late: few clusters have an archive.
+
+        with self._noting:
+            timeline, outline = archiver_of(self._gateway).timeline(), self._outline()
+            if self._noted != (timeline.name, outline):
+                is_same = self._noted is not None and self._noted[0] == timeline.name
+                self._unsent = [*(self._unsent if is_same else ()), (CLOCK.next_us(), outline)]
+                self._noted = timeline.name, outline
+            try:
+                while self._unsent:
+                    add_outline(timeline, *self._unsent[0])
+                    del self._unsent[0]
+            except Error as error:
+                self._failure = error.message
+                raise
+            self._failure = ""
+
+    def _outline(self) -> Outline:
+        groups: Sequence[GroupOutline] = [
+            GroupOutline(one.name, one.id, len(one.nodes), one.is_formed) for one in self._groups.known()
+        ]
+        return Outline(
+            {name: text for name, text in self._settings().items() if name in SETTINGS}, tuple(groups)
+        )
+
+
+def _lacks(guest: Guest, why: str, sqlstate: str) -> OperationalError:
+    return OperationalError(
+        f'the archive lacks the group "{guest.group.name}": {why}',
+        sqlstate=sqlstate,
+        hint="SHOW GROUPS tells who is there. Each of its nodes must reach the store, and have the key file.",
+    )

@@ -1,0 +1,108 @@
+"""What the first node of a cluster begins with: an empty database, or a copy of one with its settings and groups.
+
+All groups of a restored cluster begin on this node, with new ids.
+Promises: once the node is a member, nothing needs the source any more. Until then all of this can be done again.
+Leaves to others: the files of a database (`duckraft.engine.replication.founding`), bringing the groups to the nodes
+that join (`groups/spreading.py`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import shutil
+from pathlib import Path
+
+from duckraft.engine.coordination.configuration import ClusterConfiguration
+from duckraft.engine.coordination.groups import Group, GroupRecords
+from duckraft.engine.coordination.outline import GroupOutline, Outline, group_in, home_in
+from duckraft.engine.coordination.store import Store
+from duckraft.engine.errors import ProgrammingError, StoreUnavailableError
+from duckraft.engine.replication import base_backup
+from duckraft.engine.replication.founding import check_source, found_from
+from duckraft.engine.storage.directory import replace_file
+
+from .directory import COORDINATION_NAME, DATABASE_NAME, GROUPS_NAME, make_directory
+from .groups.spreading import begin_spreading
+from .links.identity import NodeIdentity
+from .options import MemberOptions
+
+_PREPARED = "prepared"
+
+log = logging.getLogger("duckraft.node")
+
+
+def check(directory: Path, source: Path | None) -> None:
+    """Raise errors.Error unless the node of a directory can found a cluster from a source."""
+    if source is None:
+        return
+    check_source(source)
+    for name in (COORDINATION_NAME, DATABASE_NAME, f"{DATABASE_NAME}.new", f"{DATABASE_NAME}.old"):
+        if source.resolve().is_relative_to(directory.resolve() / name):
+            raise ProgrammingError(
+                f'"{source}" is where the node keeps its own files',
+                sqlstate="22023",
+                hint="Move the database elsewhere first.",
+            )
+
+
+def forget_groups(directory: Path) -> None:
+    """Remove those that an attempt has copied which came to nothing."""
+    for mark in list(directory.glob(f"{GROUPS_NAME}/*/{_PREPARED}")):
+        shutil.rmtree(mark.parent, ignore_errors=True)
+
+
+def has_files(directory: Path) -> bool:
+    """Whether a node's directory is that of a restored group, whose database was put there for it."""
+    return (directory / _PREPARED).exists()
+
+
+def make_files(directory: Path, me: NodeIdentity, options: MemberOptions) -> Outline:
+    """Make those of the node that founds a cluster; what the cluster is to have beside them. Raises errors.Error."""
+    source = options.source
+    if source is None:
+        if not has_files(directory):
+            base_backup.found(directory / DATABASE_NAME, me.cluster, me.number, options.shards)
+        return Outline()
+
+    def copy(database: Path, folder: Path, cluster: str) -> None:
+        log.info('copies the database in "%s"', database)
+        found_from(
+            *(database, folder / DATABASE_NAME, cluster, me.number),
+            shards=options.shards,
+            threads=options.threads,
+            memory_limit=options.memory_limit,
+        )
+
+    outline = Outline.in_directory(source)
+    copy(home_in(source), directory, me.cluster)
+    for group in outline.groups:
+        if group_in(source, group).exists():
+            folder = directory / GROUPS_NAME / _new_id(group, me)
+            make_directory(folder.parent)
+            make_directory(folder)
+            replace_file(folder / _PREPARED, b"")
+            copy(group_in(source, group), folder, folder.name)
+    return outline
+
+
+def enter(outline: Outline, store: Store, me: NodeIdentity) -> None:
+    """Return when the coordination store of a new cluster has an outline."""
+    groups = [
+        Group(one.name, _new_id(one, me), (me.name,), is_formed=one.is_formed) for one in outline.groups
+    ]
+    while True:
+        try:
+            if groups:
+                begin_spreading(store, {one.name: one.replicas for one in outline.groups})
+                GroupRecords(store).begin_with(groups)
+            for name, value in outline.settings.items():
+                ClusterConfiguration(store).set(name, value)
+            return
+        except StoreUnavailableError as error:
+            log.warning("the cluster does not have its settings yet: %s", error.message)
+
+
+def _new_id(group: GroupOutline, me: NodeIdentity) -> str:
+    """Another one than in the cluster that was restored, which may still run; the same in each attempt."""
+    return hashlib.sha256(f"{me.cluster}/{group.id}".encode()).hexdigest()[:32]

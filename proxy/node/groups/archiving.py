@@ -1,0 +1,141 @@
+"""What the home cluster's primary asks of the archive of a group, and what the group's primary does about it.
+
+Promises: asking again does no harm: a timeline begins only if the place or the key is another.
+Leaves to others: when it is asked (`../archiving.py`), the archive itself (`duckraft.engine.backup`).
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import threading
+import time
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+from duckraft.engine.admin.clustered import cluster_of
+from duckraft.engine.catalog.archiving import ArchiveSettings
+from duckraft.engine.errors import Error, OperationalError, ProgrammingError
+from duckraft.engine.gateway.gateway import Gateway
+from duckraft.engine.replication.journal import not_primary
+from duckraft.engine.storage import interruption
+
+from ..carried_time import CLOCK
+from ..links.links import Links
+from ..links.services import Peer
+from .guest import Guest
+
+if TYPE_CHECKING:
+    from duckraft.engine.backup.archiver import Archiver, Status
+
+_SERVICE = "archive"
+_ANSWER_S, _ALIVE_S = 2.0, 0.25
+"""Who is at work says so several times a second."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """settings: of the home database. until_us: how far the archive is to go; flush_s: for how long that is waited for.
+
+    backs_up: whether a base backup is to be taken; is_whole: of new pieces only.
+    """
+
+    settings: ArchiveSettings
+    until_us: int = 0
+    flush_s: float = 0.0
+    backs_up: bool = False
+    is_whole: bool = False
+
+
+def archiver_of(gateway: Gateway) -> Archiver:
+    """That of a database which has an archive, or is about to."""
+    from duckraft.engine.backup.archiver import Archiver  # Late: few clusters have one.
+
+    return gateway.shared(Archiver)
+
+
+def tell_group(guest: Guest, wish: Wish) -> Status:
+    """How a group's archive is, once its primary has done as is wished. Raises errors.Error."""
+    from duckraft.engine.backup.archiver import Status
+
+    return Status(**_ask(guest, wish))
+
+
+def turn_off(guest: Guest) -> None:
+    """Have a group archive no longer, if it does. Raises errors.Error."""
+    with suppress(ProgrammingError):  # It is of an earlier version, which never does.
+        _ask(guest, Wish(ArchiveSettings()))
+
+
+def _ask(guest: Guest, wish: Wish) -> Any:
+    ends_at = time.monotonic() + (math.inf if wish.backs_up else wish.flush_s + _ANSWER_S)
+    request = json.dumps({**asdict(wish), "id": guest.group.id}).encode()
+    with closing(guest.ask(_SERVICE, request, _ANSWER_S)) as pieces:
+        while not (answer := next(pieces)):
+            interruption.check()
+            if time.monotonic() > ends_at:
+                raise _busy()
+    told = json.loads(answer)
+    CLOCK.pass_by(told["time_us"])
+    return told["status"]
+
+
+class GroupArchiving:
+    """What a node of a group does about wishes. Others may tell it some from the moment that it is made."""
+
+    def __init__(self, links: Links) -> None:
+        self.gateway: Gateway | None = None
+        """To be set once the node takes part."""
+        self._configuring = threading.Lock()
+        links.serve(_SERVICE, self._answer)
+
+    def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        if self.gateway is None or not cluster_of(self.gateway).is_primary:
+            raise not_primary("another one keeps the archive")
+        told = json.loads(request)
+        id_, wish = told.pop("id"), Wish(**told | {"settings": ArchiveSettings(**told["settings"])})
+        with ThreadPoolExecutor(1, "duckraft-archive") as beside:
+            done = beside.submit(self._fulfil, self.gateway, id_, wish)
+            while not wait([done], _ALIVE_S).done:
+                yield b""
+            yield json.dumps({"status": done.result(), "time_us": CLOCK.last_us}).encode()
+
+    def _fulfil(self, gateway: Gateway, id_: str, wish: Wish) -> dict[str, Any] | None:
+        if not wish.settings.location:
+            self._configure(gateway, {"location": ""})
+            return None
+        from duckraft.engine.archive.objects import Objects
+        from duckraft.engine.backup.outlines import group_location
+
+        wanted = asdict(wish.settings)
+        location = group_location(wanted["location"], wanted.pop("timeline"), id_)
+        CLOCK.pass_by(wish.until_us)
+        self._configure(gateway, wanted | {"location": Objects.open(location).location})
+        archiver = archiver_of(gateway)
+        if wish.backs_up:
+            archiver.back_up(is_whole=wish.is_whole)
+        if archiver.status().until_us < wish.until_us:
+            with suppress(Error):  # The status tells.
+                archiver.flush(wish.flush_s)
+        return asdict(archiver.status())
+
+    def _configure(self, gateway: Gateway, wanted: dict[str, Any]) -> None:
+        def changes() -> dict[str, Any]:
+            now = asdict(gateway.catalog.archive)
+            return {name: value for name, value in wanted.items() if value != now[name]}
+
+        if not changes():
+            return
+        if not self._configuring.acquire(blocking=False):
+            raise _busy()
+        try:
+            archiver_of(gateway).configure(**changes())
+        finally:
+            self._configuring.release()
+
+
+def _busy() -> OperationalError:
+    return OperationalError("it waits for the store", sqlstate="57P03", retryable=True)

@@ -1,0 +1,244 @@
+"""`python -m tests.cluster.moments`: the bank works while primaries are killed; then random moments are restored.
+
+Each must have all the money, balances that are just what its ledger says, every transfer that was acknowledged before
+the moment, and none that began behind it. For a while the store is away, during a failover. In the end all nodes are
+killed, and the latest moment tells how much that has cost.
+The exit code is 1 if something was wrong; then the directory with data, logs and archive stays.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+import shutil
+import tempfile
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import click
+import duckdb
+
+import duckraft
+from duckraft.engine.archive.timeline import moment, shown
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.storage.log_clock import now_us
+from duckraft.engine.types import Parameters, Row, quote_string
+from tests.engine.coordination.patience import until
+from tests.isolation import bank
+from tests.isolation.clients import transaction
+
+from .clients import LOST, Roaming
+from .groups import Groups
+from .processes import Cluster, Node, Place, node
+from .trouble import Fault, Tell, Trouble
+from .workloads import Stage
+
+ACCOUNTS = 32
+_TELLERS = 3
+_NEAR_US = 5_000
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """As the options of the command. pause_s: between two base backups, and two steps of the store's absence."""
+
+    moments: int
+    rounds: int = 0
+    groups: int = 0
+    load_mb: int = 0
+    seed: int = 0
+    pause_s: float = 3.0
+
+
+@dataclass(slots=True)
+class Transfers:
+    """By their numbers, when they began and when they were acknowledged, by this machine's clock."""
+
+    began_us: dict[int, int] = field(default_factory=dict)
+    acknowledged_us: dict[int, int] = field(default_factory=dict)
+
+    def wrong_in(self, restored: Path, time_us: int) -> Iterator[str]:
+        """What is wrong with the books of a moment, a line each."""
+        with closing(duckdb.connect()) as books:
+
+            def execute(sql: str, parameters: Parameters = None) -> list[Row]:
+                return books.execute(sql, parameters).fetchall()
+
+            for table, columns in (("account", "id, balance"), ("ledger", "id, source, target, amount")):
+                rows = _rows_of(restored, table)
+                lists = ", ".join("unnest(?::BIGINT[])" for _ in columns.split(", "))
+                values = [[row[at] for row in rows] for at in range(columns.count(",") + 1)]
+                execute(f"CREATE TEMP TABLE {table} AS FROM (SELECT {lists}) AS t ({columns})", values)
+            before = {number for number, at_us in self.acknowledged_us.items() if at_us <= time_us}
+            yield from bank.audit(execute, ACCOUNTS, before)
+            if late := [one for (one,) in execute("SELECT id FROM ledger") if self.began_us[one] > time_us]:
+                yield f"early: {len(late)} transfers that began later, such as {min(late)}"
+
+
+def _rows_of(restored: Path, table: str) -> list[Row]:
+    """Those that the database has or, if there are groups, all of these."""
+    rows: list[Row] = []
+    for place in list(restored.glob("groups/*")) or [restored]:
+        with Database.open(place, threads=1) as database, database.session() as session:
+            rows += session.execute(f"FROM {table}").fetchall()
+    return rows
+
+
+def with_files(place: Place) -> list[str]:
+    """A node whose clients may name directories."""
+    return [*node(place), "--allow-files"]
+
+
+def _transfer(urls: list[str], numbers: Iterator[int], transfers: Transfers, over: threading.Event) -> None:
+    with closing(Roaming(urls, 0)) as session:
+        while not over.is_set():
+            number, amount = next(numbers), random.randint(1, 50)
+            source, target = random.sample(range(ACCOUNTS), 2)
+
+            def work(
+                number: int = number, amount: int = amount, source: int = source, target: int = target
+            ) -> None:
+                for account, change in sorted([(source, -amount), (target, amount)]):
+                    session.execute(
+                        "UPDATE account SET balance = balance + ? WHERE id = ?", [change, account]
+                    )
+                session.execute("INSERT INTO ledger VALUES (?, ?, ?, ?)", [number, source, target, amount])
+
+            transfers.began_us[number] = now_us()
+            try:
+                error = transaction(session.execute, "BEGIN", work)
+            except Error as lost:
+                error = lost
+            if error is None:
+                transfers.acknowledged_us[number] = now_us()
+            elif error.sqlstate in LOST | {"40001", "40P01"}:
+                over.wait(0.02)
+            else:
+                raise error
+
+
+def _back_up(urls: list[str], over: threading.Event, pause_s: float) -> None:
+    with closing(Roaming(urls, 0)) as session:
+        while not over.wait(pause_s):
+            with suppress(Error):  # Such as while there is no primary, or no store.
+                session.execute("BACKUP")
+
+
+def _fail_over_without_store(cluster: Cluster, archive: Path, settings: Settings, tell: Tell) -> None:
+    """What the primary has not sent is on its disk, and with the others."""
+    away = archive.rename(archive.with_name("away"))
+    try:
+        if settings.load_mb:
+            rows = f"SELECT uuid() AS a, uuid() AS b FROM range({settings.load_mb * 10**6 // 32})"
+            cluster["n1"].ask(f"CREATE TABLE load AS {rows}")
+            cluster["n1"].ask("DROP TABLE load")
+        time.sleep(settings.pause_s)
+        primary = cluster.primary()
+        primary.kill()
+        tell(f"      kill {primary.name}, the primary, while the store is away")
+        time.sleep(settings.pause_s)
+    finally:
+        away.rename(archive)
+    time.sleep(settings.pause_s)
+    primary.start()
+    cluster.wait_until_healthy()
+
+
+def work(folder: Path, settings: Settings, tell: Tell) -> tuple[Transfers, int, list[str]]:
+    """Fill `folder/archive`. Gives what was done, from when on, and what nodes have logged that must not be."""
+    transfers, over, archive = Transfers(), threading.Event(), folder / "archive"
+    with Cluster(folder, 3, with_files) as cluster, ThreadPoolExecutor(_TELLERS + 1) as pool:
+        groups = Groups(cluster, settings.groups)
+        stage = Stage(cluster, groups, 0, settings.seed)
+        bank.make_accounts(stage.make, ACCOUNTS)
+        stage.make(f"SET GLOBAL archive = {quote_string(str(archive))}")
+        stage.make("BACKUP")
+        first_us, urls, numbers = now_us(), list(stage.urls.values()), itertools.count(1)
+        turns = (urls[at:] + urls[:at] for at in range(_TELLERS))
+        running = [pool.submit(_transfer, turn, numbers, transfers, over) for turn in turns]
+        running.append(pool.submit(_back_up, urls, over, settings.pause_s))
+        try:
+            _fail_over_without_store(cluster, archive, settings, tell)
+            groups.primaries()
+            if settings.rounds:
+                with Trouble(cluster, groups, [Fault.KILL], settings.seed, settings.rounds, tell) as trouble:
+                    trouble.over.wait()
+            _wait_for_archive(cluster["n1"], transfers)
+            time.sleep(settings.pause_s)
+            for one in cluster.nodes.values():
+                one.kill()
+        finally:
+            over.set()
+        for done in running:
+            done.result()
+        return transfers, first_us, cluster.bugs()
+
+
+def _wait_for_archive(asked: Node, transfers: Transfers) -> None:
+    """Return when the bank works again, and the archive has caught up with it."""
+    count = len(transfers.acknowledged_us)
+    until(lambda: len(transfers.acknowledged_us) > count + _TELLERS)
+    with suppress(Error):
+        asked.ask("BACKUP")
+
+
+def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:
+    """All of it, in an empty directory. Gives what is wrong."""
+    transfers, first_us, wrong = work(folder, settings, tell)
+    copy, rng = folder / "restored", random.Random(settings.seed)
+
+    def check(time_us: int | None) -> int:
+        to = None if time_us is None else moment(time_us)
+        done = duckraft.restore(folder / "archive", copy, to=to, threads=1)
+        time_us = time_us or done.time_us
+        wrong.extend(f"{shown(time_us)}: {line}" for line in transfers.wrong_in(copy, time_us))
+        shutil.rmtree(copy)
+        return time_us
+
+    last_us = check(None)
+    acknowledged = transfers.acknowledged_us.values()
+    tell(f"{len(acknowledged)} transfers acknowledged in {(max(acknowledged) - first_us) / 1e6:.0f} s")
+    tell(f"all nodes were killed: the last {max(max(acknowledged) - last_us, 0) / 1e6:.1f} s are lost")
+    # Every other moment is near a commit: an even choice takes many from times without a primary.
+    near = [
+        at_us - rng.randrange(_NEAR_US) for at_us in acknowledged if first_us + _NEAR_US < at_us <= last_us
+    ]
+    for number in range(settings.moments):
+        check(rng.choice(near) if number % 2 else rng.randint(first_us, last_us))
+    tell(f"{settings.moments} moments restored, {len(wrong)} things wrong")
+    return wrong
+
+
+@click.command()
+@click.option("--moments", default=100, show_default=True, type=click.IntRange(min=0))
+@click.option("--rounds", default=8, show_default=True, type=click.IntRange(min=0), help="Further kills.")
+@click.option(
+    "--groups", default=0, type=click.IntRange(min=0), help="Spread the tables over so many groups."
+)
+@click.option(
+    "--load-mb",
+    default=0,
+    type=click.IntRange(min=0),
+    help="Load so much while the store is away. From 150 on, the journals are cut short meanwhile.",
+)
+@click.option("--seed", default=0, show_default=True, help="Of faults and moments.")
+def main(**given: int) -> None:
+    """Restore random moments of a bank whose nodes have failed."""
+    folder = Path(tempfile.mkdtemp(prefix="duckraft-moments-"))
+    wrong = run(folder, Settings(**given), click.echo)
+    for line in wrong[:20]:
+        click.echo(f"  {line}")
+    if wrong:
+        click.echo(f"see {folder}")
+        raise SystemExit(1)
+    shutil.rmtree(folder)
+
+
+if __name__ == "__main__":
+    main(prog_name="python -m tests.cluster.moments")

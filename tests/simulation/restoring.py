@@ -1,0 +1,162 @@
+"""Restoring the home database and its groups to one time, although the clock of each process is wrong in its own way.
+
+The rule: whoever asks or answers tells the latest time that it knows, and no commit gets an earlier one. So what is
+logged up to any time has all that it was caused by, as after a crash of all nodes, and `groups.commits.settle` ends
+what is prepared. The clocks and the steps of commits are the product's; logs are lists.
+What must hold at every time: each transaction is in all its groups or none, is there if it was acknowledged by then,
+and has no value of a sequence that the home database would give out again.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Callable, Generator
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from duckraft.engine.errors import OperationalError
+from duckraft.engine.groups import commits
+from duckraft.engine.groups.steps import HOME, Ask, Commit, End, Note, Prepare, Refuse
+from duckraft.engine.running.grouped.connections.asking import carry_out
+from duckraft.engine.storage.log_clock import LogClock
+
+from .events import Violation
+
+GROUPS = ("a", "b", "c")
+_NODES, _TRANSACTIONS, _AT_ONCE = 3, 12, 3
+_SKEW_US = 5_000
+_LOST, _GONE, _JUMPS = 0.05, 0.02, 0.02
+"""How often an answer is lost, a coordinator goes away, and a clock jumps."""
+
+
+class Bug(Enum):
+    """Faults that it must find."""
+
+    REQUESTS_TELL_NO_TIME = auto()
+    ANSWERS_TELL_NO_TIME = auto()
+    PREPARED_IS_ROLLED_BACK = auto()
+    PREPARED_IS_COMMITTED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Reserve:
+    """Have the home database note that the value of a sequence is given out."""
+
+    group: str = HOME
+
+
+@dataclass(frozen=True, slots=True)
+class Logged:
+    """What a database has committed for a transaction."""
+
+    time_us: int
+    transaction: str
+    ask: Ask | Reserve
+
+
+class Simulation:
+    """One seed."""
+
+    def __init__(
+        self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] = lambda _: None
+    ) -> None:
+        self.counts = Counter[str]()
+        self._random, self._bug, self._trace = random.Random(seed), bug, trace
+        self._now_us = 10 * _SKEW_US
+        processes = [HOME, *GROUPS, *(f"n{number}" for number in range(_NODES))]
+        self._skews_us = {name: self._skew_us() for name in processes}
+        self._clocks = {
+            name: LogClock(lambda name=name: self._now_us + self._skews_us[name]) for name in processes
+        }
+        self._logs: dict[str, list[Logged]] = {name: [] for name in (HOME, *GROUPS)}
+        self._changed: dict[str, list[str]] = {}
+        self._acknowledged_us: dict[str, int] = {}
+
+    def run(self) -> None:
+        """Commit, then restore to each time at which something was logged. Raises Violation."""
+        waiting = [self._transact(f"t{number}") for number in range(_TRANSACTIONS)]
+        while waiting:
+            self._now_us += self._random.randrange(200)
+            if self._random.random() < _JUMPS:
+                self._skews_us[self._random.choice(list(self._skews_us))] = self._skew_us()
+                self.counts["clock jumped"] += 1
+            one = self._random.choice(waiting[:_AT_ONCE])
+            if next(one, True) or self._random.random() < _GONE:
+                waiting.remove(one)
+        for time_us in sorted({one.time_us for log in self._logs.values() for one in log}):
+            self._restore(time_us)
+
+    def _skew_us(self) -> int:
+        return self._random.randint(-_SKEW_US, _SKEW_US)
+
+    def _transact(self, transaction: str) -> Generator[None, None, None]:
+        """Lets others go on between any two steps."""
+        node = f"n{self._random.randrange(_NODES)}"
+        changed = self._changed[transaction] = self._random.sample(
+            (HOME, *GROUPS), self._random.randint(1, 3)
+        )
+        self._ask(node, transaction, Reserve())
+        steps = commits.commit(transaction, changed)
+        try:
+            wanted = next(steps)
+            while True:
+                yield
+                if self._random.random() < _LOST:
+                    self._do(node, transaction, wanted)
+                    self.counts["answer lost"] += 1
+                    wanted = steps.throw(OperationalError("the answer is lost", outcome_known=False))
+                else:
+                    wanted = steps.send(self._ask(node, transaction, wanted))
+        except StopIteration:
+            self._acknowledged_us[transaction] = self._clocks[node].next_us()
+        except OperationalError:
+            self.counts["failed"] += 1
+
+    def _ask(self, node: str, transaction: str, wanted: Ask | Reserve) -> bool:
+        answer = self._do(node, transaction, wanted)
+        if self._bug is not Bug.ANSWERS_TELL_NO_TIME:
+            self._clocks[node].pass_by(self._clocks[wanted.group].last_us)
+        return answer
+
+    def _do(self, node: str, transaction: str, wanted: Ask | Reserve) -> bool:
+        clock, log = self._clocks[wanted.group], self._logs[wanted.group]
+        if self._bug is not Bug.REQUESTS_TELL_NO_TIME:
+            clock.pass_by(self._clocks[node].last_us)
+        if not isinstance(wanted, Note):  # That is a part of the commit.
+            log.append(Logged(clock.next_us(), transaction, wanted))
+            self._trace(f"{self._now_us} {log[-1]}")
+        return _has(log, transaction, Commit)
+
+    def _restore(self, time_us: int) -> None:
+        logs = {name: [one for one in log if one.time_us <= time_us] for name, log in self._logs.items()}
+        for transaction, changed in self._changed.items():
+            there = [group for group in changed if self._is_there(logs, group, transaction)]
+            if there and there != changed:
+                raise Violation(f"at {time_us}, {transaction} is in {there} of {changed}")
+            if not there and self._acknowledged_us.get(transaction, time_us + 1) <= time_us:
+                raise Violation(f"at {time_us}, {transaction} is lost")
+            if there and not _has(logs[HOME], transaction, Reserve):
+                raise Violation(f"at {time_us}, {transaction} has a value that is not reserved")
+        self.counts["restored"] += 1
+
+    def _is_there(self, logs: dict[str, list[Logged]], group: str, transaction: str) -> bool:
+        """Whether a group shows a transaction, once what is prepared there is settled."""
+        asked = [one.ask for one in logs[group] if one.transaction == transaction]
+
+        def answer(wanted: Ask) -> bool:
+            if isinstance(wanted, End):
+                asked.append(wanted)
+            if self._bug in (Bug.PREPARED_IS_COMMITTED, Bug.PREPARED_IS_ROLLED_BACK):
+                return self._bug is Bug.PREPARED_IS_COMMITTED
+            return isinstance(wanted, Refuse) and _has(logs[wanted.group], transaction, Commit)
+
+        prepared = next((one for one in asked if isinstance(one, Prepare)), None)
+        if prepared is not None and not any(isinstance(one, End) for one in asked):
+            carry_out(commits.settle(group, prepared.name), answer)
+            self.counts["settled"] += 1
+        return any(isinstance(one, Commit) or (isinstance(one, End) and one.commits) for one in asked)
+
+
+def _has(log: list[Logged], transaction: str, kind: type) -> bool:
+    return any(one.transaction == transaction and isinstance(one.ask, kind) for one in log)
