@@ -138,6 +138,7 @@ async def _serve(
         certificate_hash=hashed,
         settings={} if options.dialect == Dialect.DUCKDB else {"dialect": options.dialect},
     )
+    _note_certificates(database, options)
     database.gateway.server = Control(server, lambda: reload(server, options))
     _on_signals(server.loop, lambda: _stop(server))
     waits = False
@@ -187,11 +188,20 @@ def _tls(options: ClientOptions) -> ssl.SSLContext | None:
     return None
 
 
+def _note_certificates(database: Database, options: ClientOptions) -> None:
+    if options.certificate is not None:
+        from .tls import certificates_in
+
+        files = {"server": options.certificate, "client authority": options.client_authority}
+        database.gateway.certificates["clients"] = certificates_in(files)
+
+
 def reload(server: Server, options: ClientOptions) -> None:
     """Read the certificates again; clients that come from now on see the new ones. Raises errors.Error."""
     from .authentication import certificate_hash
 
     server.tls = _tls(options)
+    _note_certificates(server.database, options)
     if options.certificate is not None:
         server.log_ins.authentication.certificate_hash = certificate_hash(options.certificate)
 

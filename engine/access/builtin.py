@@ -83,7 +83,7 @@ OPERATORS_SETTINGS = _names(
 """Settings of the whole instance that OPERATE gives."""
 
 _HIDDEN_SETTING = re.compile(
-    r"secret|password|token|key|proxy|credential|directory|path|access|endpoint|session", re.I
+    r"secret|password|token|key|proxy|credential|directory|path|access|endpoint|session|^archive$", re.I
 )
 
 

@@ -19,6 +19,7 @@ SETTINGS = (
     | words(
         """
         duckraft_binding duckraft_catalog_version duckraft_switches
+        archive archive_backup_interval archive_key_file archive_retention
         balancing balancing_interval shard_load_limit shard_size_limit
         statement_timeout lock_timeout transaction_timeout idle_in_transaction_session_timeout
         default_transaction_isolation default_transaction_read_only default_table_strategy dialect consistency

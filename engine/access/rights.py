@@ -11,7 +11,8 @@ class Right(StrEnum):
     MONITOR: see the sessions, statements and locks of others, statistics, and the audit log. OPERATE: KILL, CHECKPOINT,
     unlocking what others locked, global settings, nodes and shards. DEFINE: CREATE, and with it owning what was made.
     MANAGE_USERS: roles, passwords, grants. READ_FILES and WRITE_FILES: files, directories and URLs from SQL.
-    LOAD_EXTENSIONS: INSTALL and LOAD, which run foreign code.
+    LOAD_EXTENSIONS: INSTALL and LOAD, which run foreign code. BACKUP: making, listing and verifying backups, and
+    restoring tables for their owners.
     """
 
     MONITOR = "MONITOR"
@@ -21,6 +22,7 @@ class Right(StrEnum):
     READ_FILES = "READ FILES"
     WRITE_FILES = "WRITE FILES"
     LOAD_EXTENSIONS = "LOAD EXTENSIONS"
+    BACKUP = "BACKUP"
 
 
 class TableRight(StrEnum):

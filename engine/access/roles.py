@@ -62,6 +62,10 @@ class Role:
             object.__setattr__(self, "identity", self.name)
 
 
+BACKUP_ROLE = Role("duckraft_backup", system=frozenset({Right.BACKUP}))
+"""Built in; a database has it from when it is first granted. No other role can have a name that begins so."""
+
+
 @dataclass(frozen=True, slots=True)
 class Access:
     """All roles, what was granted to them, and what they own.
@@ -141,6 +145,11 @@ class Access:
         """With a role that there has not been before, whatever others had its name."""
         made = self.made + 1
         return replace(self.with_role(Role(name, identity=f"{name}#{made}")), made=made)
+
+    def with_built_in(self, names: Iterable[str]) -> Access:
+        """With the built-in role, if it is among these."""
+        is_named = BACKUP_ROLE.name in (name.lower() for name in names)
+        return self.with_role(BACKUP_ROLE) if is_named and self.find(BACKUP_ROLE.name) is None else self
 
     def without_role(self, name: str) -> Access:
         """Without a role and all that was granted to it. Raises ProgrammingError (2BP01) if it owns anything."""

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ..access.rights import Right
+from ..errors import Notice
 from ..results.result import Result
 from ..types import Column, Parameters, Row
 from .grammar import Arguments, Grammar
@@ -18,12 +19,19 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A command that is given. session: the name of the session that gives it. execute: runs a statement there."""
+    """A command that is given. session: the name of the session that gives it. execute: runs a statement there.
+
+    text: the statement. tell: gives the session's client notices. is_read_only: whether the session may only read.
+    """
 
     gateway: Gateway
     session: str
     execute: Callable[[str, Parameters], Result]
     arguments: Arguments
+    text: str = ""
+    tell: Callable[[Iterable[Notice]], None] = lambda _: None
+    in_transaction: bool = False
+    is_read_only: bool = False
 
 
 @dataclass(frozen=True)
@@ -49,6 +57,8 @@ class Command:
     """Of the rows that `run` gives."""
     name: str = ""
     """The words by which `HELP` finds it; those that its grammar begins with unless they are given."""
+    is_for_superusers: bool = False
+    """Whether no right is enough for it."""
 
     @cached_property
     def grammar(self) -> Grammar:

@@ -8,7 +8,7 @@ Leaves to others: which sessions are in it (`proxy`), rights (`access`).
 from __future__ import annotations
 
 from ..errors import ProgrammingError
-from ..gateway.own_settings import OWN
+from ..gateway.own_settings import READABLE
 from ..sql.classify import StatementKind, classify
 from ..sql.lexer import Lexeme, significant
 from . import registry
@@ -66,7 +66,8 @@ def _check_none(lexemes: list[Lexeme]) -> None:
 
 def _is_setting(words: list[str]) -> bool:
     """Whether it is SET, RESET, or SHOW of a setting of ours."""
-    return words[:1] in (["SET"], ["RESET"]) or (words[:1] == ["SHOW"] and "".join(words[1:]).lower() in OWN)
+    is_ours = words[:1] == ["SHOW"] and "".join(words[1:]).lower() in READABLE
+    return words[:1] in (["SET"], ["RESET"]) or is_ours
 
 
 def _is_resource(kind: StatementKind, words: list[str]) -> bool:

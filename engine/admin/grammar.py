@@ -4,6 +4,7 @@
     SHOW SHARD OF table FOR VALUES (value [, …])    a name is an identifier; `value [, …]` are expressions
     SHUTDOWN [WAIT_FOR_CLIENTS]                 what may be left out
     LOCK RESOURCE 'name' [NOWAIT | TIMEOUT 'time']  alternatives
+    SHOW COMMITS [LIMIT n]                      `n` is a whole number
     HELP [word …]                               `…` behind a name: all words that follow
     SET CLUSTER name = value                    a name behind `=`: a string, a number or a word
     CREATE ALERT name WHEN condition [FOR …]    a name behind `WHEN`: an expression, up to a word that may follow
@@ -34,7 +35,7 @@ class _Word:
 
 @dataclass(frozen=True, slots=True)
 class _Argument:
-    """A value to be filled in. kind: `string`, `name`, `value`, `values`, `expression` or `words`."""
+    """A value to be filled in. kind: `string`, `name`, `number`, `value`, `values`, `expression` or `words`."""
 
     name: str
     kind: str
@@ -56,7 +57,7 @@ class Arguments:
 
     strings: of `'name'`, `= name` and `WHEN name`. names: of `name`, the parts of a qualified one. values: of
     `name [, …]`, texts of expressions. words: those that stand there, with the words of `name …`.
-    starts: where each expression begins in the statement.
+    starts: where each expression begins in the statement. numbers: of `n`.
     """
 
     strings: dict[str, str] = field(default_factory=dict)
@@ -64,6 +65,7 @@ class Arguments:
     values: dict[str, tuple[str, ...]] = field(default_factory=dict)
     words: list[str] = field(default_factory=list)
     starts: dict[str, int] = field(default_factory=dict)
+    numbers: dict[str, int] = field(default_factory=dict)
 
 
 class Grammar:
@@ -128,6 +130,8 @@ def _node(token: str) -> _Node:
         return _Argument(token.split()[0], "values")
     if token.endswith("…"):
         return _Argument(token.split()[0], "words")
+    if token == "n":
+        return _Argument(token, "number")
     return _Argument(token, "name") if token.islower() else _Word(token)
 
 
@@ -142,6 +146,8 @@ def _match(nodes: Sequence[_Node], words: Words, found: Arguments, text: str) ->
                 found.strings[name] = words.string()
             case _Argument(name, "name"):
                 found.names[name] = words.qualified_name()
+            case _Argument(name, "number"):
+                found.numbers[name] = _number(words)
             case _Argument(name, "value"):
                 found.strings[name] = words.value()
             case _Argument(name, "expression"):
@@ -155,6 +161,13 @@ def _match(nodes: Sequence[_Node], words: Words, found: Arguments, text: str) ->
                     words.index += 1
             case _Choice(options):
                 _match(_chosen(options, words), words, found, text)
+
+
+def _number(words: Words) -> int:
+    """Step over a whole number. Raises ProgrammingError."""
+    if words.next is None or re.fullmatch(r"[0-9]{1,18}", words.next.text) is None:
+        raise words.error()
+    return int(words.value())
 
 
 def _chosen(options: Sequence[tuple[_Node, ...]], words: Words) -> tuple[_Node, ...]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
+from ..errors import Notice
 from ..types import Parameters
 
 if TYPE_CHECKING:
@@ -26,6 +27,10 @@ class OpenSession(Protocol):
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
         """Plan a query without running it. Raises errors.Error."""
+        ...
+
+    def take_notices(self) -> list[Notice]:
+        """What there is to tell about its statements since the last call."""
         ...
 
     def close(self) -> None:

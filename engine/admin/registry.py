@@ -21,6 +21,7 @@ from .command import Call, Command, rows_result
 from .commands import (
     access,
     alerts,
+    backups,
     cluster,
     databases,
     elsewhere,
@@ -79,6 +80,7 @@ COMMANDS: tuple[Command, ...] = (
     *server.COMMANDS,
     *databases.COMMANDS,
     *cluster.COMMANDS,
+    *backups.COMMANDS,
     *alerts.COMMANDS,
     *access.COMMANDS,
     *elsewhere.COMMANDS,
@@ -144,7 +146,9 @@ def incomplete(sql: str) -> ProgrammingError:
     """What is wrong with a statement whose first word is that of admin commands, and that is none of them."""
     words = Words(sql, "")
     first = words.name().upper()
-    words.usage = " or ".join(one.notation for one in COMMANDS if one.words[0] == first)
+    begun = [one for one in COMMANDS if one.words[0] == first]
+    named = [one for one in begun if words.next is not None and words.next.upper == one.words[-1]]
+    words.usage = " or ".join(one.notation for one in named or begun)
     return words.error()
 
 

@@ -14,6 +14,8 @@ _S, _MIN = 1000, 60_000
 _VERSIONS = "('duckraft ' || version || ' with DuckDB ' || duckdb)"
 _NODES_WHY = "string_agg(node || ' (' || ailments || ')', ', ' ORDER BY node)"
 _IN_GROUP = "group_name || ' on ' || node"
+_CERTIFICATE = "purpose || ' on ' || node || ' (' || strftime(valid_until, '%Y-%m-%d') || ')'"
+_LIFETIME_S = "(epoch(valid_until) - epoch(valid_from))"
 
 OF_CLUSTERS: tuple[AlertRule, ...] = (
     AlertRule(
@@ -180,6 +182,42 @@ OF_ALL: tuple[AlertRule, ...] = (
         10 * _MIN,
         Level.WARNING,
         "most rows are on few shards of {value}",
+    ),
+    AlertRule(
+        "archive_stale",
+        "(SELECT max(lag_s) FROM duckraft.archive WHERE state <> 'standing by') > 60",
+        30 * _S,
+        Level.ERROR,
+        "the archive lacks the commits of the last {value} s",
+    ),
+    AlertRule(
+        "archive_failing",
+        "(SELECT any_value(error) FROM duckraft.archive WHERE state = 'failing') IS NOT NULL",
+        30 * _S,
+        Level.ERROR,
+        "the archive cannot be written: {value}",
+    ),
+    AlertRule(
+        "archive_gap",
+        "(SELECT max(gaps) FROM duckraft.archive) > 0",
+        0,
+        Level.CRITICAL,
+        "the archive has a gap, and cannot restore the moments in it",
+    ),
+    AlertRule(
+        "backup_overdue",
+        "(SELECT bool_or(coalesce(next_backup_at < now(), true)) FROM duckraft.archive WHERE state <> 'standing by')",
+        60 * _MIN,
+        Level.WARNING,
+        "a base backup has been due for an hour",
+    ),
+    AlertRule(
+        "certificate_ending",
+        f"(SELECT string_agg({_CERTIFICATE}, ', ' ORDER BY valid_until, node, purpose) FROM duckraft.all_certificates"
+        f" WHERE epoch(valid_until) - epoch(now()) < least(30 * 86400, {_LIFETIME_S} / 5)) IS NOT NULL",
+        1 * _MIN,
+        Level.WARNING,
+        "certificates are near their end: {value}",
     ),
     AlertRule(
         "rule_failing",

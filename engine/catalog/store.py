@@ -18,6 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from ..access.rights import Right
 from ..errors import CatalogFileError, InternalError, OperationalError, invariant
 from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..version import __version__
@@ -47,8 +48,8 @@ FORMAT_WITH_KEYS = 10
 which a transaction has changed definitions, which they would not undo."""
 
 FORMAT_WITH_ARCHIVE = 11
-"""That of a database with an archive, in which earlier programs would leave a gap; and of a standby, which they would
-let anybody change."""
+"""That of a database with an archive, in which earlier programs would leave a gap; of a standby, which they would let
+anybody change; and of one in which a role has the right BACKUP."""
 
 NEWEST_FORMAT = FORMAT_WITH_ARCHIVE
 
@@ -177,7 +178,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
-    if catalog.archive != ArchiveSettings() or catalog.standby is not None:
+    has_right = any(Right.BACKUP in role.system for role in catalog.access.roles.values())
+    if catalog.archive != ArchiveSettings() or catalog.standby is not None or has_right:
         return FORMAT_WITH_ARCHIVE
     if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
         return FORMAT_WITH_KEYS

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -13,6 +14,7 @@ from .group_replicas import GroupReplica, RecentReplicas
 from .sessions import session_state
 
 if TYPE_CHECKING:
+    from .backups import ArchiveStatus
     from .cluster import NodeState, ReplicaState
     from .gateway import Gateway
     from .groups import GroupState
@@ -122,6 +124,27 @@ def _of_group_replicas(figure: Callable[[GroupReplica], float | None]) -> Callab
     return read
 
 
+def _of_archive(figure: Callable[[ArchiveStatus], float | None]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of the archive, if there is one and this node sends to it."""
+
+    def read(gateway: Gateway) -> Readings:
+        status = gateway.backups.status() if gateway.catalog.archive.location else None
+        value = None if status is None or status.state == "standing by" else figure(status)
+        return [] if value is None else alone(value)
+
+    return read
+
+
+def _backup_age_s(status: ArchiveStatus) -> float | None:
+    return None if status.last_backup_at is None else time.time() - status.last_backup_at.timestamp()
+
+
+def _certificates(gateway: Gateway) -> Readings:
+    in_use = [one for some in list(gateway.certificates.values()) for one in some]
+    in_use.sort(key=lambda one: one.valid_until, reverse=True)
+    return list({(one.purpose,): one.valid_until.timestamp() - time.time() for one in in_use}.items())
+
+
 def _firing(gateway: Gateway) -> Readings:
     from ..alerts.states import State as StateOfAlert  # Late: no alerts, no states.
 
@@ -164,6 +187,43 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "Firing alerts: `info`, `warning`, `error`, `critical`.",
         _firing,
         ("level",),
+    ),
+    Metric(
+        "duckraft_archive_lag_seconds",
+        MetricKind.GAUGE,
+        "Age of the oldest commit that the archive lacks.",
+        _of_archive(lambda status: status.lag_s),
+    ),
+    Metric(
+        "duckraft_archive_waiting_bytes",
+        MetricKind.GAUGE,
+        "Size of the log that waits for the archive's store.",
+        _of_archive(lambda status: status.waiting_bytes),
+    ),
+    Metric(
+        "duckraft_archive_failing",
+        MetricKind.GAUGE,
+        "1 while the archive cannot be written, else 0.",
+        _of_archive(lambda status: status.state == "failing"),
+    ),
+    Metric(
+        "duckraft_archive_gaps",
+        MetricKind.GAUGE,
+        "Gaps in the archive's log behind the newest base backup.",
+        _of_archive(lambda status: status.gaps),
+    ),
+    Metric(
+        "duckraft_backup_age_seconds",
+        MetricKind.GAUGE,
+        "Age of the newest base backup.",
+        _of_archive(_backup_age_s),
+    ),
+    Metric(
+        "duckraft_certificate_left_seconds",
+        MetricKind.GAUGE,
+        "Time until the first certificate of a purpose ends.",
+        _certificates,
+        ("purpose",),
     ),
     Metric(
         "duckraft_shard_rows",

@@ -11,12 +11,14 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
+from ..catalog.archiving import ArchiveSettings
 from ..errors import ProgrammingError
 from ..sql.dialect import Dialect
 from ..sql.durations import milliseconds, shown
 from ..sql.isolation import Isolation, isolation_level
 from ..sql.lexer import Kind, Lexeme, significant
 from ..types import quote_string
+from .archive_settings import OF_ARCHIVE
 from .consistency import Consistency
 
 VARIABLE = "duckraft_settings"
@@ -209,6 +211,12 @@ _ALL = (
 OWN = {setting.name: setting for setting in _ALL}
 """By name, in lower case."""
 
+READABLE = OWN | {
+    one.name: OwnSetting(one.name, one.text(ArchiveSettings()), one.takes, one.meaning, str, is_global=True)
+    for one in OF_ARCHIVE.values()
+}
+"""With those of the archive, which the catalog keeps and admin commands change."""
+
 
 def rows_sql(values: Mapping[str, str]) -> str:
     """A query for the settings as rows of `duckdb_settings()`, with the values of the session that runs it.
@@ -218,7 +226,7 @@ def rows_sql(values: Mapping[str, str]) -> str:
     listed = ", ".join(
         f"({quote_string(setting.name)}, {quote_string(values.get(setting.name, setting.default))},"
         f" {quote_string(setting.description)}, '{'GLOBAL' if setting.is_global else 'LOCAL'}')"
-        for setting in _ALL
+        for setting in READABLE.values()
     )
     return (
         f"SELECT n AS name, coalesce(getvariable('{VARIABLE}')[n], d) AS value, t AS description,"
@@ -247,4 +255,4 @@ def as_written(name: str) -> str:
 
 
 def _reads_own(name: Lexeme) -> bool:
-    return name.kind is Kind.STRING and name.text.strip("'").lower() in OWN
+    return name.kind is Kind.STRING and name.text.strip("'").lower() in READABLE

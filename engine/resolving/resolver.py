@@ -182,7 +182,7 @@ class Resolver:
     def _of_names(self, lexemes: list[Lexeme], path: SearchPath, head: Head, found: References) -> list[Edit]:
         if not (found.names or head.used or head.made):
             return []
-        if lexemes[0].upper == "SHOW" and not head.used and _is_ours(lexemes):
+        if lexemes[0].upper == "SHOW" and not (head.used or head.made) and _is_ours(lexemes):
             return []
         self._has_names = True
         self._prepare()

@@ -27,9 +27,19 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
     if parameters is not None:
         raise ProgrammingError(f"{' '.join(command.words)} takes no parameters", sqlstate="42P02")
     arguments = command.grammar.parse(sql)
-    session = context.connections.transactions.session
+    own = context.connections.transactions
     context.wants_arrow = None  # What the command asks is for itself, and its own rows are values.
-    return command.run(Call(context.gateway, session, context.run, arguments))
+    call = Call(
+        context.gateway,
+        own.session,
+        context.run,
+        arguments,
+        text=sql,
+        tell=context.notices.extend,
+        in_transaction=own.explicit is not None,
+        is_read_only=own.default_read_only,
+    )
+    return command.run(call)
 
 
 def better(sql: str, error: BaseException) -> ProgrammingError | None:

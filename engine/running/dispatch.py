@@ -412,6 +412,7 @@ def _run_unknown(
         with suppress(Error):  # Who reads the shard will hear of it.
             context.gateway.transactions.show()
     check_target(statement)
+    context.gateway.show_archive_settings()
     if statement.is_temporary or "setseed" in sql.lower():
         context.has_own_state = True
     answered = settings.shown(context, sql) or local.called(context, sql)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway import listing
 from ..gateway.consistency import Consistency
-from ..gateway.own_settings import OWN, VARIABLE
+from ..gateway.own_settings import OWN, READABLE, VARIABLE
 from ..results.result import Result
 from ..sql.dialect import Dialect
 from ..sql.durations import milliseconds
@@ -75,10 +75,10 @@ def shown(context: Context, sql: str) -> Result | None:
     """`SHOW name` of a setting of our own, or of transactions; None for every other statement."""
     lexemes = significant(sql) if sql[:5].lower() == "show " and len(sql) < 100 else []
     words = [lexeme.identifier.lower() for lexeme in lexemes[1:] if lexeme.text != ";"]
-    if len(words) == 1 and words[0] in OWN:
-        name = words[0]
-        values = context.gateway.own_settings if OWN[name].is_global else context.own_settings
-        return _row(name, values.get(name, OWN[name].default))
+    if len(words) == 1 and words[0] in READABLE and words[0] != "archive":  # That is a list, too.
+        one = READABLE[words[0]]
+        values = context.gateway.own_settings if one.is_global else context.own_settings
+        return _row(one.name, values.get(one.name, one.default))
     return _shown_of_transactions(context, words)
 
 

@@ -8,8 +8,9 @@ would take that call for one of its own sequences: it gets another (`in_groups`,
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 
-from ..types import quote_string
+from ..types import quote_identifier, quote_string
 from .lexer import significant
 from .names import name_at
 
@@ -35,6 +36,15 @@ def sequence_names(text: str, function: str = "nextval") -> list[tuple[str, ...]
         if found is not None:
             names.append(found[0])
     return names
+
+
+def with_sequences(text: str, other: Callable[[tuple[str, ...]], tuple[str, ...] | None]) -> str:
+    """The text drawing from other sequences. other: gives the name of one for a name; None leaves that."""
+    for start, end, literal in reversed(_calls(text)):
+        found = name_at(significant(_unquoted(literal)), 0)
+        if found is not None and (name := other(found[0])) is not None:
+            text = f"{text[:start]}nextval({quote_string('.'.join(map(quote_identifier, name)))}){text[end:]}"
+    return text
 
 
 def on_shards(text: str) -> str:

@@ -24,7 +24,7 @@ PREFIX = "all_"
 OF_A_NODE = (
     *("version", "databases", "state", "stats", "pools", "sessions", "transactions", "locks", "deadlocks"),
     *("statements", "statements_window", "slow_queries", "metrics", "audit"),
-    *("events", "alerts", "alert_history"),
+    *("events", "alerts", "alert_history", "archive", "certificates"),
 )
 """The tables that tell something else on each node."""
 

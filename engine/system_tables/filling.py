@@ -39,15 +39,21 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
     if not names:
         return
     asks_shards = any(name not in _lists() for name in names)
-    with gateway.system_lock, gateway.asking(about_rows=asks_shards) as connection:
-        of_shards = shards.contents(gateway, connection) if asks_shards else ()
-        _fill(connection, (*of_shards, *_listed(gateway, names)))
+    _fill_named(gateway, names, asks_shards=asks_shards)
 
 
 def fill_list(gateway: Gateway, name: str) -> None:
     """Fill one of `LISTS`, whatever else the statement names: no shard can be in the way."""
-    with gateway.system_lock, gateway.asking(about_rows=False) as connection:
-        _fill(connection, _listed(gateway, [name]))
+    _fill_named(gateway, [name], asks_shards=False)
+
+
+def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool) -> None:
+    remote = [name for name in names if name in _lists() and _lists()[name].is_remote]
+    fetched = _listed(gateway, remote)
+    with gateway.system_lock, gateway.asking(about_rows=asks_shards) as connection:
+        of_shards = shards.contents(gateway, connection) if asks_shards else ()
+        listed = _listed(gateway, (name for name in names if name not in remote))
+        _fill(connection, (*of_shards, *listed, *fetched))
 
 
 def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:

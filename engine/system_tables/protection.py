@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import PurePath
 
+from ..access.roles import BACKUP_ROLE
 from ..errors import ProgrammingError
 from ..gateway.home import HOME
 from ..gateway.own_settings import OWN
@@ -46,7 +47,8 @@ def check_target(statement: Statement) -> None:
     lexemes = significant(statement.text)
     for lexeme in lexemes:
         name = lexeme.identifier if lexeme.kind in (Kind.WORD, Kind.QUOTED) else ""
-        if (_SHARD.match(name) and name.lower() not in OWN) or (
+        is_role = statement.kind is StatementKind.ACCESS and name.lower() == BACKUP_ROLE.name
+        if (_SHARD.match(name) and name.lower() not in OWN and not is_role) or (
             statement.kind is StatementKind.ATTACHMENT and name.lower() == SCHEMA
         ):
             raise _refused(lexeme)

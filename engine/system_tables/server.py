@@ -1,4 +1,4 @@
-"""`duckraft.stats`, `duckraft.pools`, `duckraft.state`: what the server tells of itself."""
+"""`duckraft.stats`, `duckraft.pools`, `duckraft.certificates`, `duckraft.state`: what the server tells of itself."""
 
 from __future__ import annotations
 
@@ -38,6 +38,14 @@ def _pools(gateway: Gateway) -> Sequence[Row]:
         return []
     return [
         (one.name, one.threads, one.busy, one.waiting, one.most_threads) for one in gateway.server.pools()
+    ]
+
+
+def _certificates(gateway: Gateway) -> Sequence[Row]:
+    return [
+        (one.purpose, one.subject, one.valid_from, one.valid_until)
+        for in_use in list(gateway.certificates.values())
+        for one in in_use
     ]
 
 
@@ -88,6 +96,17 @@ TABLES = (
             Shown("most_threads", "BIGINT", "that it may have; `NULL`: as many as are needed"),
         ),
         _pools,
+    ),
+    SystemTable(
+        "certificates",
+        "The certificates that this process shows or trusts, as it has read them.",
+        (
+            Shown("purpose", "VARCHAR", "`server`, `client authority`, `node` or `node authority`"),
+            Shown("subject", "VARCHAR", "whose it is"),
+            Shown("valid_from", "TIMESTAMPTZ", "its beginning"),
+            Shown("valid_until", "TIMESTAMPTZ", "its end"),
+        ),
+        _certificates,
     ),
     SystemTable(
         "state",

@@ -31,7 +31,8 @@ class SystemTable:
 
     help: what it lists, one sentence. rows: what it holds at this moment. query: for a view, what it reads in the
     session that reads it; there are no rows then. reads: the system tables that the query reads. in_groups: whether
-    what the groups of nodes have there belongs to it, too.
+    what the groups of nodes have there belongs to it, too. is_remote: whether its rows may be long in coming, so that
+    no other system table must wait for them.
     """
 
     name: str
@@ -41,6 +42,7 @@ class SystemTable:
     query: str = ""
     reads: tuple[str, ...] = ()
     in_groups: bool = False
+    is_remote: bool = False
 
     def contents(self, gateway: Gateway) -> Sequence[Row]:
         """Its rows at this moment; none for a view."""

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from duckraft.engine.catalog.archiving import ArchiveSettings
 from duckraft.engine.coordination.cluster_settings import SETTINGS as OF_CLUSTERS
+from duckraft.engine.gateway.archive_settings import OF_ARCHIVE
 from duckraft.engine.gateway.own_settings import OWN
 from duckraft.shell.cluster.settings import GROUPS, Setting
 
@@ -16,6 +18,7 @@ _HEAD = """\
 | [session](#session) | `SET name = value` | the session |
 | user | `ALTER USER ada SET name = value` | new sessions of the user |
 | [server](#server) | `SET GLOBAL name = value` | all sessions of this server or node, until it stops |
+| [database](#database) | `SET GLOBAL name = value`, by a superuser | all nodes, also after a restart |
 | [cluster](#cluster) | `SET CLUSTER name = value` | all nodes |
 | [node](#node) | options, environment, a file | the node, from its start on |
 
@@ -52,11 +55,16 @@ def page() -> str:
     """The whole page, in Markdown."""
     own = [(one.is_global, (one.name, f"`{one.default}`", one.takes, one.meaning)) for one in OWN.values()]
     cluster = ((one.name, f"`{one.default}`", one.takes, one.description) for one in OF_CLUSTERS.values())
+    archive = (
+        (one.name, f"`{text}`" if (text := one.text(ArchiveSettings())) else "none", one.takes, one.meaning)
+        for one in OF_ARCHIVE.values()
+    )
     return "\n".join(
         [
             _HEAD,
             _table("## Session", _PLAIN, (row for is_global, row in own if not is_global)),
             _table("## Server", _PLAIN, (row for is_global, row in own if is_global)),
+            _table("## Database", _PLAIN, archive),
             _table("## Cluster", _PLAIN, cluster),
             _NODE,
             *(_table(f"### {title}", _OPTIONS, map(_of_node, group)) for title, group in GROUPS.items()),

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from pathlib import Path
 
 
-def make_certificate(directory: Path) -> tuple[Path, Path]:
+def make_certificate(directory: Path, age_days: float = 1, left_days: float = 1) -> tuple[Path, Path]:
     """A certificate for `localhost` and 127.0.0.1, and its key: two PEM files in this directory."""
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
@@ -23,8 +23,8 @@ def make_certificate(directory: Path) -> tuple[Path, Path]:
         .issuer_name(name)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=1))
+        .not_valid_before(now - timedelta(days=age_days))
+        .not_valid_after(now + timedelta(days=left_days))
         .add_extension(
             x509.SubjectAlternativeName([x509.DNSName("localhost"), x509.IPAddress(ip_address("127.0.0.1"))]),
             critical=False,

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import signal
+from pathlib import Path
 
+from duckraft.engine.alerts.builtin import BUILT_IN
+from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.database import Database
 from duckraft.proxy.server import Server
 from duckraft.proxy.serving import ClientOptions, serve_clients
+from tests.proxy.certificates import make_certificate
 
 
 def test_signals_that_come_after_it_are_not_lost() -> None:
@@ -20,3 +24,26 @@ def test_signals_that_come_after_it_are_not_lost() -> None:
     finally:
         signal.signal(signal.SIGTERM, before)
     assert heard == [signal.SIGTERM]
+
+
+def test_a_certificate_near_its_end_alarms_until_a_new_one_is_read(tmp_path: Path) -> None:
+    certificate, key = make_certificate(tmp_path, age_days=85, left_days=5)
+    left = (
+        "SELECT round(value / 86400) FROM duckraft.metrics WHERE name = 'duckraft_certificate_left_seconds'"
+    )
+    found = []
+    with Database.open(shards=1) as database:
+
+        def look() -> None:
+            alert = Conditions(lambda _: database.session()).look(BUILT_IN["certificate_ending"])
+            found.append((alert.is_true, database.queries.run(left).fetchall()))
+
+        def begin(server: Server) -> None:
+            make_certificate(tmp_path, age_days=0, left_days=7)
+            look()
+            database.queries.run("RELOAD")
+            look()
+            server.ask_to_stop()
+
+        serve_clients(database, ClientOptions(certificate=certificate, key=key), lambda *_: None, begin=begin)
+    assert found == [(True, [(5,)]), (False, [(7,)])]

@@ -23,8 +23,12 @@ _MONITORED = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
+        *("archive", "backups", "certificates"),
     }
 )
+
+OF_BACKUPS = frozenset({"archive", "all_archive", "backups"})
+"""System tables for which the right BACKUP is enough, too."""
 
 TABLES = OF_SHARDS | OF_THIS_NODE
 """By name: the system tables but those of all nodes."""

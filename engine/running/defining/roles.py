@@ -13,7 +13,7 @@ from typing import Any
 
 from ...access.login import check_exposure
 from ...access.rights import Right
-from ...access.roles import NO_USER, RELATION, Access, Object, Role
+from ...access.roles import BACKUP_ROLE, NO_USER, RELATION, Access, Object, Role
 from ...access.statements import (
     AccessStatement,
     AlterRole,
@@ -79,6 +79,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
         if who is not None and control.has_users:
             control.check_same(context.client)  # Whoever it was may be gone since the statement began.
         after = _Change(context.gateway.catalog, access, who).after(context, change)
+        _check_built_in(access, after)
         if access.has_users and context.gateway.server is not None:
             addresses = [listener.address for listener in context.gateway.server.listeners()]
             check_exposure(map(_host, addresses), after.has_users, told=False)
@@ -103,6 +104,17 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     if verb == "ALTER" and isinstance(change, GrantOnNew | GrantOfAll):
         return Result((), "ALTER DEFAULT PRIVILEGES")
     return Result((), verb if verb in ("GRANT", "REVOKE") else f"{verb} ROLE")
+
+
+def _check_built_in(before: Access, after: Access) -> None:
+    """Refuse a change of the built-in role itself."""
+    name = BACKUP_ROLE.name
+    if after.find(name) != BACKUP_ROLE and (before.find(name) or after.find(name)):
+        raise ProgrammingError(
+            f'role "{name}" is built in, and cannot be changed',
+            sqlstate="42939",
+            hint="GRANT BACKUP ON SYSTEM gives another role its right.",
+        )
 
 
 def _host(address: str) -> str:
@@ -162,6 +174,7 @@ class _Change:
         """The roles and grants once the statement was run. Raises ProgrammingError."""
         match statement:
             case CreateRole():
+                self.access = self.access.with_built_in(statement.in_roles)
                 return self._create(statement)
             case AlterRole(new_name=str(new_name)):
                 return self._rename(statement.name, new_name)
@@ -174,6 +187,7 @@ class _Change:
             case GrantOnSystem():
                 return self._grant_system(statement)
             case GrantRoles():
+                self.access = self.access.with_built_in(statement.groups)
                 return self._grant_roles(statement)
             case GrantOnTables():
                 return self._grant_tables(context, statement)

@@ -36,7 +36,7 @@ class Checker:
         principal: Principal,
         check_statement: Callable[[Context, Principal, Statement], object],
     ) -> None:
-        from ...admin.commands.show import RIGHTS
+        from ...admin.commands.show import OF_BACKUPS, RIGHTS
 
         self.context = context
         self.connection = connection
@@ -47,7 +47,11 @@ class Checker:
             connection,
             context.gateway.permissions.native,
             principal,
-            lambda name: RIGHTS.get(name, Right.MONITOR),
+            lambda name: (
+                Right.BACKUP
+                if name in OF_BACKUPS and principal.may(Right.BACKUP)
+                else RIGHTS.get(name, Right.MONITOR)
+            ),
             context.temporaries,
             self._view_texts,
         )

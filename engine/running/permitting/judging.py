@@ -27,6 +27,7 @@ from ...access.rights import Right, TableRight
 from ...access.roles import RELATION, Object
 from ...errors import ProgrammingError
 from ...gateway.native import Native
+from ...gateway.own_settings import READER
 from ...shards.binding import ROWS_PREFIX
 from ...sql.bodies import view_body
 from ...sql.lexer import significant
@@ -350,7 +351,7 @@ class Judge:
             self.require(Right.READ_FILES)
             self.require(Right.LOAD_EXTENSIONS)
         # One of the same name as a function of DuckDB's may stand for either.
-        if (self._check_macro(last) or is_ours) and last not in known:
+        if (self._check_macro(last) or is_ours) and last not in known and last != READER:
             return
         if call.is_table:
             self._check_table_function(last)
@@ -358,7 +359,7 @@ class Judge:
             raise denied(f"permission denied for function {last}", hint="Only superusers may call it.")
         elif last in SEQUENCE_FUNCTIONS:
             self._check_sequence(call)
-        elif last in ("current_setting", "set_config"):
+        elif last in ("current_setting", "set_config", READER):
             if not call.constants or call.constants[0] is None or is_hidden_setting(call.constants[0]):
                 self.require(Right.MONITOR)
         elif last not in known and last not in HARMLESS_TABLES:

@@ -56,7 +56,8 @@ _RECORDED = frozenset(
         StatementKind.COPY_FROM,
     }
 )
-"""Kinds of which the audit log has a line where a remote user sends them; those about roles it has from everybody."""
+"""Kinds of which the audit log has a line where a remote user sends them; those about roles and the archive
+it has from everybody."""
 _MAY_REACH_OUT = frozenset(
     {
         *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.ADVISORY, StatementKind.SHOW_CATALOG),
@@ -156,7 +157,10 @@ def owning(context: Context, statement: Statement) -> Iterator[None]:
 def auditing(context: Context, statement: Statement) -> Iterator[None]:
     """What the block does, and how it ends, is a line of the audit log, where the statement is worth one."""
     is_remote = context.client.protocol != EMBEDDED
-    if statement.kind is not StatementKind.ACCESS and not (is_remote and _is_recorded(context, statement)):
+    is_grave = statement.kind is StatementKind.ACCESS or (
+        statement.kind is StatementKind.ADMIN and statement.object_kind == "ARCHIVE"
+    )
+    if not is_grave and not (is_remote and _is_recorded(context, statement)):
         yield
         return
     outcome = "00000"

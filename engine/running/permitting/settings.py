@@ -95,5 +95,10 @@ def admin(checker: Checker, statement: Statement) -> None:
         _resharding(checker, parse_resharding(statement.text))
         return
     command = registry.command_of(statement.text)
+    if command is not None and command.is_for_superusers:
+        raise denied(
+            f"permission denied: {' '.join(command.words)} is for superusers",
+            hint="Where there are no users, all may do it if the server was started with --allow-files.",
+        )
     if command is not None and command.right is not None:
         checker.judge.require(command.right)

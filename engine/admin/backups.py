@@ -1,0 +1,115 @@
+"""`db.backups`: the archive, its base backups, and bringing tables back.
+
+Promises: each method is a statement, so it works on any node of a cluster. All raise errors.Error, 55000 without an
+archive.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime, timedelta
+from typing import TypeVar
+
+from ..gateway.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
+from ..sql.words import Words
+from ..types import Row, quote_identifier, quote_string
+from .hosts import Open, execute_alone
+
+T = TypeVar("T")
+
+Moment = datetime | timedelta | str
+"""A time, how long ago it was, or a text such as `'10 minutes ago'`."""
+
+
+class Backups:
+    """Safe for threads. open_session: opens a session for one statement."""
+
+    def __init__(self, open_session: Open) -> None:
+        self._open = open_session
+
+    def configure(
+        self,
+        location: str | None = None,
+        *,
+        key_file: str | None = None,
+        retention: timedelta | str | None = None,
+        backup_interval: timedelta | str | None = None,
+    ) -> None:
+        """Change the settings that are given. An empty location ends archiving."""
+        # The key first: else the first base backup would be without it.
+        given = {
+            "_key_file": key_file,
+            "_retention": retention,
+            "_backup_interval": backup_interval,
+            "": location,
+        }
+        for suffix, value in given.items():
+            if value is not None:
+                self._rows(f"SET GLOBAL archive{suffix} = {quote_string(_span(value))}")
+
+    def status(self) -> ArchiveStatus | None:
+        """How far the archive is; None without one."""
+        return next((ArchiveStatus(*row) for row in self._rows("SHOW ARCHIVE")), None)
+
+    def backups(self) -> list[BackupInfo]:
+        """The base backups, oldest first; none without an archive."""
+        return [BackupInfo(*row) for row in self._rows("SHOW BACKUPS")]
+
+    def back_up(self, *, full: bool = False) -> BackupInfo:
+        """Make a base backup now. full: it shares no blocks with earlier ones."""
+        return BackupInfo(*self._rows("BACKUP FULL" if full else "BACKUP")[0])
+
+    def verify(self, backup: str | None = None) -> Verification:
+        """Restore a base backup, or the newest, in a scratch place. Raises XX001 for damage or a difference."""
+        return Verification(*self._rows(f"VERIFY BACKUP {'' if backup is None else quote_string(backup)}")[0])
+
+    def commits(
+        self,
+        table: str | None = None,
+        *,
+        since: Moment | None = None,
+        until: Moment | None = None,
+        limit: int | None = None,
+    ) -> list[CommitInfo]:
+        """What SHOW COMMITS lists."""
+        clauses = (
+            _clause("OF", table, _name),
+            _clause("SINCE", since, _moment),
+            _clause("UNTIL", until, _moment),
+            _clause("LIMIT", limit, "{:d}".format),
+        )
+        return [CommitInfo(*row) for row in self._rows(f"SHOW COMMITS{''.join(clauses)}")]
+
+    def restore_table(self, table: str, to: Moment | CommitInfo, *, name: str | None = None) -> RestoredTable:
+        """Bring a table back as it was at a moment, or just before a commit. name: another one than its own."""
+        when = f"BEFORE POSITION {to.position}" if isinstance(to, CommitInfo) else f"AS OF {_moment(to)}"
+        session = self._open()
+        try:
+            sql = f"RESTORE TABLE {_name(table)} {when}{_clause('AS', name, _name)}"
+            ((restored, rows, last_commit_at),) = session.execute(sql).fetchall()
+            return RestoredTable(restored, rows, last_commit_at, session.take_notices())
+        finally:
+            session.close()
+
+    def _rows(self, sql: str) -> list[Row]:
+        return execute_alone(self._open, sql).fetchall()
+
+
+def _clause(word: str, value: T | None, written: Callable[[T], str]) -> str:
+    return "" if value is None else f" {word} {written(value)}"
+
+
+def _name(text: str) -> str:
+    """A name as SQL writes it, and nothing behind it. Raises ProgrammingError."""
+    words = Words(text, 'A table is named as in SQL: orders, sales.orders, "Order lines".')
+    parts = words.qualified_name()
+    words.finish()
+    return ".".join(map(quote_identifier, parts))
+
+
+def _span(value: timedelta | str) -> str:
+    return f"{value.total_seconds():f}s" if isinstance(value, timedelta) else str(value)
+
+
+def _moment(value: Moment) -> str:
+    return quote_string(f"{_span(value)} ago" if isinstance(value, timedelta) else str(value))

@@ -1,0 +1,196 @@
+"""Commands about the archive: its settings, base backups, finding a commit, and bringing a table back.
+
+Leaves to others: doing them (`gateway/backups.py`), that they come to the primary (`running/forwarding`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import astuple
+from functools import partial
+
+from ...access.rights import Right
+from ...errors import Notice, NotSupportedError, ProgrammingError
+from ...gateway.archive_settings import OF_ARCHIVE, ArchiveSetting
+from ...gateway.backups import Backups
+from ...results.result import Result
+from ...sql.lexer import significant
+from ...sql.moments import moment_us
+from ...system_tables.backups import BACKUPS
+from ...types import Column
+from ..command import Call, Command, rows_result
+
+_GROUP = "Backups"
+_NO_ARCHIVE = "55000"
+_SINCE, _COMMITS_SHOWN, _MOST_COMMITS = "1 hour ago", 100, 100_000
+
+
+def _columns(**types: str) -> tuple[Column, ...]:
+    return tuple(
+        Column(name, kind.replace("TIMESTAMPTZ", "TIMESTAMP WITH TIME ZONE")) for name, kind in types.items()
+    )
+
+
+_BACKUP = _columns(**{column.name: column.type for column in BACKUPS.columns})
+_COMMITS = _columns(position="BIGINT", committed_at="TIMESTAMPTZ", transaction="VARCHAR", did="VARCHAR")
+_VERIFIED = _columns(
+    backup="VARCHAR",
+    result="VARCHAR",
+    restored_until="TIMESTAMPTZ",
+    commits="BIGINT",
+    tables="BIGINT",
+    rows="BIGINT",
+)
+_RESTORED = _columns(table_name="VARCHAR", rows="BIGINT", last_commit_at="TIMESTAMPTZ")
+
+
+def _backups(call: Call, what: str) -> Backups:
+    """The archive, for a command that no transaction could take back, and that may have to wait for its locks."""
+    if call.in_transaction:
+        raise ProgrammingError(
+            f"{what} cannot run inside a transaction block",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    return call.gateway.backups
+
+
+def _configure(setting: ArchiveSetting, call: Call) -> Result:
+    verb = call.arguments.words[0]
+    given = call.arguments.strings.get("value")
+    if significant(call.text.rstrip("; \n"))[-1].upper == "DEFAULT":
+        given = None
+    if call.gateway.directory is None:
+        raise NotSupportedError(
+            "a database in memory has no archive", hint="Open it in a directory, or use EXPORT DATABASE."
+        )
+    backups = _backups(call, f"{verb} GLOBAL {setting.name}")
+    backups.configure(**{setting.field: setting.value(given)})
+    if call.gateway.catalog.archive.location and (error := backups.status().error):
+        hint = "It is tried again and again; SHOW ARCHIVE tells how that goes."
+        call.tell([Notice(f"the archive cannot be written: {error}", "01000", hint=hint, severity="WARNING")])
+    return Result((), verb)
+
+
+def _back_up(call: Call) -> Result:
+    made = _backups(call, "BACKUP").back_up(is_full="FULL" in call.arguments.words)
+    return rows_result(_BACKUP, [astuple(made)], "BACKUP")
+
+
+def _verify(call: Call) -> Result:
+    found = _backups(call, "VERIFY BACKUP").verify(call.arguments.strings.get("backup"))
+    return rows_result(_VERIFIED, [astuple(found)], "VERIFY")
+
+
+def _commits(call: Call) -> Result:
+    given = call.arguments
+    limit = given.numbers.get("n", _COMMITS_SHOWN)
+    if limit > _MOST_COMMITS:
+        raise ProgrammingError(
+            f"SHOW COMMITS lists {_MOST_COMMITS} at most", sqlstate="54000", hint="Go back by UNTIL."
+        )
+    until_us = _moment_us(call, given.strings["until"]) if "until" in given.strings else None
+    if "since" in given.strings:
+        since_us = _moment_us(call, given.strings["since"])
+    else:
+        since_us = moment_us(_SINCE, now_us=until_us)
+    table = _place(call, given.names["table"]) if "table" in given.names else None
+    found = call.gateway.backups.commits(since_us, until_us, table, limit)
+    return rows_result(_COMMITS, [astuple(one) for one in found], "SHOW")
+
+
+def _restore(call: Call) -> Result:
+    given, backups = call.arguments, _backups(call, "RESTORE TABLE")
+    if call.is_read_only:
+        raise ProgrammingError("cannot execute RESTORE TABLE in a read-only transaction", sqlstate="25006")
+    table, other = _place(call, given.names["table"]), given.names.get("name")
+    name = None if other is None else _place(call, other if other[1:] else (table[0], *other))
+    if "moment" in given.strings:
+        found = backups.restore_table(table, name, _moment_us(call, given.strings["moment"]), None)
+    else:
+        found = backups.restore_table(table, name, None, given.numbers["n"] - 1)
+    call.tell(found.notices)
+    return rows_result(_RESTORED, [(found.table, found.rows, found.last_commit_at)], "RESTORE")
+
+
+def _moment_us(call: Call, text: str) -> int:
+    ((zone,),) = call.execute("SELECT system.main.current_setting('TimeZone')", None).fetchall()
+    return moment_us(text, zone)
+
+
+def _place(call: Call, name: tuple[str, ...]) -> tuple[str, str]:
+    if call.gateway.is_elsewhere(name):
+        raise NotSupportedError(f'the archive has only tables of this database, and not "{".".join(name)}"')
+    return call.gateway.schema_and_name(name)
+
+
+def _of_setting(setting: ArchiveSetting, example: str) -> tuple[Command, Command]:
+    word, about = setting.name.upper(), setting.meaning[0].lower() + setting.meaning[1:]
+    return (
+        Command(
+            f"SET GLOBAL {word} {{= value | TO 'value'}}",
+            f"Say {about}. For superusers.",
+            f"SET GLOBAL {setting.name} = '{example}'",
+            _GROUP,
+            run=partial(_configure, setting),
+            refused="0A000",
+            is_for_superusers=True,
+        ),
+        Command(
+            f"RESET GLOBAL {word}",
+            "Archive no more; what the store has stays there."
+            if setting.field == "location"
+            else "Give it its default.",
+            f"RESET GLOBAL {setting.name}",
+            _GROUP,
+            run=partial(_configure, setting),
+            refused="0A000",
+            is_for_superusers=True,
+        ),
+    )
+
+
+_EXAMPLES = ("s3://backups/shop", "/etc/duckraft/archive.key", "30 days", "6h")
+
+COMMANDS = (
+    *(one for pair in map(_of_setting, OF_ARCHIVE.values(), _EXAMPLES) for one in pair),
+    Command(
+        "BACKUP [FULL]",
+        "Make a base backup now, while changes go on. `FULL` shares no blocks with earlier ones.",
+        "BACKUP",
+        _GROUP,
+        Right.BACKUP,
+        _back_up,
+        refused=_NO_ARCHIVE,
+        columns=_BACKUP,
+    ),
+    Command(
+        "VERIFY BACKUP ['backup']",
+        "Restore the newest base backup, or this one, in a scratch place, and compare its rows with the database's.",
+        "VERIFY BACKUP",
+        _GROUP,
+        Right.BACKUP,
+        _verify,
+        refused=_NO_ARCHIVE,
+        columns=_VERIFIED,
+    ),
+    Command(
+        "SHOW COMMITS [OF table] [SINCE 'since'] [UNTIL 'until'] [LIMIT n]",
+        "What was committed, without its values. Unless more is said: the last 100 commits within an hour.",
+        "SHOW COMMITS OF orders SINCE '10 minutes ago'",
+        _GROUP,
+        Right.BACKUP,
+        _commits,
+        refused=_NO_ARCHIVE,
+        columns=_COMMITS,
+    ),
+    Command(
+        "RESTORE TABLE table {AS OF 'moment' | BEFORE POSITION n} [AS name]",
+        "Bring a table [back](backups.md#a-table) as it was, under its name or another one that is free.",
+        "RESTORE TABLE orders AS OF '10 minutes ago' AS orders_before",
+        _GROUP,
+        Right.BACKUP,
+        _restore,
+        refused=_NO_ARCHIVE,
+        columns=_RESTORED,
+    ),
+)

@@ -1,0 +1,104 @@
+"""What the commits of an archive did, in a few words: for who looks for the one before which he wants to be.
+
+Promises: verbs and names of tables are told, and nothing else of a statement, whose text may hold any value.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from functools import lru_cache
+from pathlib import Path
+
+from ..archive.changes import Commit
+from ..archive.timeline import Timeline
+from ..catalog.model import Catalog, TableState
+from ..catalog.store import decode
+from ..gateway.backups import CommitInfo
+from ..gateway.names import REPLACEMENT
+from ..sql.classify import classify
+from ..sql.lexer import significant
+from ..sql.moments import datetime_of
+from ..sql.target import name_of_target
+from .browsing import changes_in
+
+_Key = tuple[str, str]
+_Deed = tuple[str, _Key | None]
+"""A verb, and the folded schema and name of its table."""
+
+_HEAD = 1000
+"""So much of a statement has its verb and its table."""
+_MOST_DEEDS = 8
+_OF_STATES = {TableState.CREATING: "CREATE TABLE", TableState.DROPPING: "DROP TABLE"}
+
+
+def last_commits(
+    timelines: Sequence[Timeline],
+    since_us: int,
+    until_us: int | None,
+    table: _Key | None,
+    limit: int,
+    scratch: Path,
+) -> list[CommitInfo]:
+    """As `Backups.commits`. scratch: for large transactions. Raises errors.Error."""
+    wanted = None if table is None else (table[0].lower(), table[1].lower())
+    found: deque[CommitInfo] = deque(maxlen=limit)
+    for timeline in timelines:
+        segments = [one for one in timeline.segments() if one.until_us >= since_us]
+        for change in changes_in(timeline, segments, scratch):
+            if until_us is not None and change.time_us > until_us:
+                break
+            if change.time_us < since_us:
+                continue
+            deeds = _of_commit(change) if isinstance(change, Commit) else _of_catalog(decode(change.data))
+            if deeds and (wanted is None or any(key == wanted for _, key in deeds)):
+                transaction = change.transaction if isinstance(change, Commit) else None
+                found.append(
+                    CommitInfo(change.position, datetime_of(change.time_us), transaction, _told(deeds))
+                )
+    return list(found)
+
+
+def _of_commit(commit: Commit) -> list[_Deed]:
+    deeds = (_of_statement(operation.sql[:_HEAD]) for _, operation in commit.operations())
+    return [deed for deed in dict.fromkeys(deeds) if deed is not None]
+
+
+@lru_cache(maxsize=1024)
+def _of_statement(sql: str) -> _Deed | None:
+    """None for what duckraft does for itself, and for what the catalog tells better."""
+    words = [lexeme.upper for lexeme in significant(sql)[:2]]
+    if words[:1] == ["WITH"]:
+        return classify(sql).kind.upper(), _key(name_of_target(sql))
+    if words in (["CREATE", "SCHEMA"], ["CREATE", "TABLE"], ["DROP", "TABLE"]):
+        return None
+    key = None if REPLACEMENT in sql else _key(name_of_target(sql))
+    verb = "CREATE INDEX" if words in (["CREATE", "INDEX"], ["CREATE", "UNIQUE"]) else words[0]
+    return None if key is None or key[0].startswith("duckraft") else (verb, key)
+
+
+def _key(name: tuple[str, ...] | None) -> _Key | None:
+    if not name:
+        return None
+    *above, last = (part.lower() for part in name)
+    schema = (
+        above[-1] if above and above[-1] != "memory" and not above[-1].startswith("duckraft_") else "main"
+    )
+    return schema, last.removesuffix(REPLACEMENT)
+
+
+def _of_catalog(catalog: Catalog) -> list[_Deed]:
+    """What begins with a catalog: a table is in one of these states from the first step of its statement on."""
+    return [
+        ("REPLACE TABLE" if REPLACEMENT in table.name else _OF_STATES[table.state], _key(table.key))
+        for table in catalog.tables.values()
+        if table.state in _OF_STATES and (table.key[0], table.key[1] + REPLACEMENT) not in catalog.tables
+    ]
+
+
+def _told(deeds: list[_Deed]) -> str:
+    told = [
+        verb if key is None else f"{verb} {key[1] if key[0] == 'main' else '.'.join(key)}"
+        for verb, key in deeds[:_MOST_DEEDS]
+    ]
+    return ", ".join(told) + (f" and {len(deeds) - _MOST_DEEDS} more" if deeds[_MOST_DEEDS:] else "")

@@ -1,0 +1,101 @@
+"""What statements about the archive do: the `Backups` of a database.
+
+Promises: one restore runs at a time, so that their memory and their room on the disk do not add up.
+Leaves to others: the archive itself (`archiver.py`), who may (`admin`), that this node is the primary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ..archive.timeline import BaseBackup, Timeline
+from ..gateway.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
+from ..gateway.gateway import Gateway
+from ..gateway.sessions import Client
+from ..sql.moments import datetime_of
+from ..storage.interruption import CancellableLock
+from .archiver import Archiver
+from .commit_list import last_commits
+from .lineage import own_timelines
+from .restoring import Target
+from .tables.bringing_back import OwnSession, restore_table
+from .verifying import verify
+
+
+class BackupService:
+    """See `gateway.backups.Backups`. open_session: opens one more session on the database."""
+
+    def __init__(self, gateway: Gateway, open_session: Callable[[Client], OwnSession]) -> None:
+        self._gateway = gateway
+        self._open_session = open_session
+        self._archiver = gateway.shared(Archiver)
+        self._restoring = CancellableLock()
+
+    def configure(self, **fields: str | float) -> None:
+        """Change settings."""
+        self._archiver.configure(**fields)
+
+    def status(self) -> ArchiveStatus:
+        """As this node knows it."""
+        found = self._archiver.status()
+        due_us = found.backup_us + round(self._gateway.catalog.archive.backup_interval_s * 1e6)
+        return ArchiveStatus(
+            location=found.location,
+            state="failing" if found.error else "sending" if found.is_sending else "standing by",
+            archived_until=datetime_of(found.until_us) if found.until_us else None,
+            lag_s=round(found.lag_s, 3),
+            waiting_bytes=found.waiting_bytes,
+            last_backup_at=datetime_of(found.backup_us) if found.backup_us else None,
+            next_backup_at=datetime_of(due_us) if found.backup_us else None,
+            gaps=found.gaps,
+            position=found.position,
+            timeline=found.timeline,
+            error=found.error or None,
+        )
+
+    def backups(self) -> list[BackupInfo]:
+        """The base backups of this database, oldest first."""
+        return [_info(timeline, base) for timeline in self._timelines() for base in timeline.bases()]
+
+    def back_up(self, *, is_full: bool) -> BackupInfo:
+        """Make a base backup."""
+        base = self._archiver.back_up(is_whole=is_full)
+        return _info(self._archiver.timeline(), base)
+
+    def commits(
+        self, since_us: int, until_us: int | None, table: tuple[str, str] | None, limit: int
+    ) -> list[CommitInfo]:
+        """The last so many between two moments."""
+        self._archiver.flush()
+        return last_commits(self._timelines(), since_us, until_us, table, limit, self._gateway.scratch.path)
+
+    def verify(self, backup: str | None) -> Verification:
+        """Restore a base backup and compare."""
+        with self._restoring:
+            return verify(self._gateway, self._archiver, self._timelines(), backup)
+
+    def restore_table(
+        self, table: tuple[str, str], name: tuple[str, str] | None, time_us: int | None, position: int | None
+    ) -> RestoredTable:
+        """Bring a table back."""
+        with self._restoring:
+            self._archiver.flush()
+            target = Target(time_us, position)
+            return restore_table(self._gateway, self._open_session, self._timelines(), target, table, name)
+
+    def _timelines(self) -> list[Timeline]:
+        return own_timelines(self._archiver.timeline(), self._gateway.catalog.database_id)
+
+
+def _info(timeline: Timeline, base: BaseBackup) -> BackupInfo:
+    reached = timeline.reach(base)
+    is_whole = reached is not None and reached.last >= base.end
+    return BackupInfo(
+        backup=base.id,
+        restores_from=datetime_of(base.end_us),
+        restores_until=datetime_of(max(reached.until_us, base.end_us)) if reached and is_whole else None,
+        size_bytes=base.size_bytes,
+        new_bytes=base.new_bytes,
+        version=base.version,
+        timeline=timeline.name,
+    )

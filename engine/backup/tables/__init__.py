@@ -1,0 +1,1 @@
+"""RESTORE TABLE: one table of the past comes into the running database."""

@@ -1,0 +1,184 @@
+"""RESTORE TABLE: the database is restored in a scratch place, and one transaction makes the table and fills it.
+
+That runs in a session of its own, which may everything: who asks needs no right on the table, and gets none.
+Promises: the table is there whole, or not at all, also after a crash; replicas and the archive get it as any other.
+What does not fit is told without the values of rows.
+Leaves to others: what is made (`plan.py`), for whom (`fate.py`), how rows come (`rows.py`).
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from dataclasses import replace
+from typing import TYPE_CHECKING, Protocol
+
+from ...access.roles import RELATION
+from ...archive.timeline import Timeline
+from ...catalog.model import Table
+from ...errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
+from ...gateway.backups import RestoredTable
+from ...gateway.gateway import Gateway
+from ...gateway.sessions import Client
+from ...results.result import Result
+from ...running.context import Context
+from ...running.defining.constraint_names import some_names
+from ...running.defining.definitions import changing_definitions
+from ...shards.definitions import constraints_of
+from ...sql.moments import datetime_of
+from ...sql.statement import Statement
+from ...storage import interruption
+from ...types import Parameters
+from ..lineage import base_for
+from ..restoring import Target
+from ..scratch_database import go_on_unless_cancelled, scratch_place
+from .fate import Fate, catalogs_behind
+from .former import FormerTable, Name, folded, shown
+from .plan import Plan
+from .rows import Load, loading
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+log = logging.getLogger("duckraft.backup")
+
+
+class OwnSession(Protocol):
+    """What is needed of a session."""
+
+    context: Context
+
+    def execute(
+        self, sql: str, parameters: Parameters = None, rows: pa.RecordBatchReader | None = None
+    ) -> Result:
+        """Run exactly one statement. Raises errors.Error."""
+        ...
+
+    def cancel(self) -> None:
+        """Stop the statement that runs. Any thread may call it."""
+        ...
+
+    def close(self) -> None:
+        """End it, and undo its transaction."""
+        ...
+
+
+def restore_table(
+    gateway: Gateway,
+    open_session: Callable[[Client], OwnSession],
+    own: Sequence[Timeline],
+    target: Target,
+    table: Name,
+    name: Name | None,
+) -> RestoredTable:
+    """As `Backups.restore_table`. own: the timelines of the database. Raises errors.Error."""
+    _check_is_free(gateway, name or table, table)
+    timeline, base = base_for(own, target)
+    with scratch_place(gateway) as place:
+        restored = place.restore(timeline, base, target)
+        with place.opened() as past:
+            former = FormerTable.of(past, _find(past, table))
+            name = name or (former.table.schema, former.table.name)
+            fate = Fate(former)
+            fate.follow(catalogs_behind(restored, own[own.index(timeline) :], place.folder))
+            fate.follow([gateway.catalog])
+            _check_is_free(gateway, name, table)
+            plan = Plan(gateway, former, fate, name)
+            # As one that another node has sent, it fails here if this node ceases to be the primary.
+            client = Client(
+                application="restore", node="" if gateway.cluster is None else gateway.cluster.node
+            )
+            with loading(gateway, past, former, place.folder) as load:
+                rows = None
+                while rows is None:
+                    with closing(open_session(client)) as session:
+                        rows = _attempt(session, former, plan, name, load)
+    return RestoredTable(shown(name), rows, datetime_of(restored.time_us), plan.notices)
+
+
+def _check_is_free(gateway: Gateway, name: Name, table: Name) -> None:
+    if (RELATION, *folded(name)) in gateway.catalog.objects():
+        raise ProgrammingError(
+            f'"{shown(name)}" already exists, and a restore overwrites nothing',
+            sqlstate="42P07",
+            hint=f"Give it a name that is free: RESTORE TABLE … AS {table[1]}_before",
+        )
+
+
+def _find(past: Gateway, table: Name) -> Table:
+    if folded(table) in past.catalog.grouped:
+        raise NotSupportedError(
+            f'"{shown(table)}" was a table over groups, which RESTORE TABLE does not bring back',
+            hint="`duckraft restore` restores the whole database in another place.",
+        )
+    found = past.catalog.table(*table)
+    if found is None:
+        raise ProgrammingError(
+            f'there was no table "{shown(table)}" at that moment',
+            sqlstate="42P01",
+            hint="SHOW COMMITS OF table tells when it was made or dropped.",
+        )
+    return found
+
+
+def _attempt(session: OwnSession, former: FormerTable, plan: Plan, name: Name, load: Load) -> int | None:
+    """One transaction: the number of rows; None if it has failed for an addition, which the plan has no more."""
+    with interruption.woken_by_stop(session.cancel):
+        session.execute("BEGIN")
+        for sql in plan.statements:
+            _define(session, sql)
+        rows = _load(session, load, name)
+        for addition in plan.additions:
+            try:
+                session.execute(addition.sql).close()
+            except (IntegrityError, NotSupportedError, ProgrammingError) as error:
+                why = (
+                    "rows refer to some that are gone" if isinstance(error, IntegrityError) else error.message
+                )
+                plan.additions.remove(addition)
+                plan.notices.append(addition.left_out(why))
+                return None
+        _finish(session.context, former, plan, name)
+    go_on_unless_cancelled()
+    interruption.decide()
+    session.execute("COMMIT")
+    return rows
+
+
+def _define(session: OwnSession, sql: str) -> None:
+    try:
+        session.execute(sql).close()
+    except Error as error:
+        error.position = None
+        error.detail = f"Nothing was restored. The statement that has failed: {sql}"
+        raise
+
+
+def _load(session: OwnSession, load: Load, name: Name) -> int:
+    try:
+        return load(session.execute, name)
+    except (DataError, IntegrityError) as error:
+        log.warning('the rows of "%s" cannot be restored: %s', shown(name), error.message)
+        raise type(error)(
+            f'the former rows of "{shown(name)}" do not fit its former definition any more',
+            sqlstate=error.sqlstate,
+            hint="A macro that it calls may have changed since. The server's log has the row.",
+        ) from None
+
+
+def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> None:
+    """Give the catalog what no statement says, as a part of the transaction."""
+    gateway = context.gateway
+    with changing_definitions(context, Statement("GRANT")), gateway.asking(about_rows=False) as connection:
+        catalog = gateway.catalog
+        access, made, table = catalog.access, catalog.objects(), catalog.tables[folded(name)]
+        for target, rights in plan.rights.items():
+            access = rights.given(target, access) if target in made else access
+        table = replace(
+            table,
+            constraint_names=some_names(former.constraint_names(constraints_of(connection, table))),
+            replication=former.table.replication,
+            is_pinned=former.table.is_pinned,
+        )
+        gateway.catalogs.publish(catalog.with_table(table).with_access(access))

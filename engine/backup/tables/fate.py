@@ -1,0 +1,130 @@
+"""What became of a table behind the moment to which it is restored: who lost rights on it, which numbers it drew.
+
+Promises: a right comes back only if its role had it at that moment, and still when the table went or now. So nobody
+gets by a restore what was taken from him. Roles are known by their identities, whatever they are called since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from ...access.rights import TableRight
+from ...access.roles import PUBLIC, RELATION, Access, Object
+from ...archive.changes import CatalogChange
+from ...archive.timeline import Timeline
+from ...catalog.model import Catalog
+from ...catalog.store import decode
+from ...gateway.sequence_blocks import BLOCK
+from ..browsing import changes_in
+from ..restoring import Restored
+from .former import FormerSequence, FormerTable, Name
+
+
+@dataclass(frozen=True, slots=True)
+class Rights:
+    """Those on an object, by the identities of roles. owner: empty for the superusers."""
+
+    owner: str = ""
+    grants: Mapping[str, frozenset[TableRight]] = field(default_factory=dict)
+
+    @classmethod
+    def on(cls, target: Object, access: Access) -> Rights:
+        """As some roles have them."""
+
+        def identity(name: str) -> str:
+            return name if name in ("", PUBLIC) else access.role(name).identity
+
+        grants = {identity(name): rights for name, rights in access.grants.get(target, {}).items()}
+        return cls(identity(access.owners.get(target, "")), grants)
+
+    def __and__(self, other: Rights) -> Rights:
+        grants = {role: rights & other.grants.get(role, frozenset()) for role, rights in self.grants.items()}
+        owner = self.owner if self.owner == other.owner else ""
+        return Rights(owner, {role: rights for role, rights in grants.items() if rights})
+
+    def given(self, target: Object, access: Access) -> Access:
+        """With just these on an object, as far as their roles are there."""
+        names = {role.identity: role.name for role in access.roles.values()} | {PUBLIC: PUBLIC}
+        changed = access.without_objects([target]).with_owner(target, names.get(self.owner, ""))
+        for identity, rights in self.grants.items():
+            changed = changed.with_grant(target, names[identity], rights) if identity in names else changed
+        return changed
+
+
+class Fate:
+    """Follows a table and its sequences through the catalogs that came later."""
+
+    def __init__(self, former: FormerTable) -> None:
+        self._then = self._before = former.catalog
+        self._sequences = {one.kept.key: one for one in former.sequences}
+        self._last = {key: one.kept.reserved for key, one in self._sequences.items()}
+        self._set_back: set[Name] = set()
+        self._names = {key: key for key in (former.table.key, *self._sequences)}
+        """What those that are still there are called now, by what they were called."""
+        self._rights = {key: Rights.on((RELATION, *key), former.catalog.access) for key in self._names}
+
+    def follow(self, catalogs: Iterable[Catalog]) -> None:
+        """Hear of later catalogs, in their order, for as long as they have something to tell."""
+        for catalog in catalogs:
+            self._note_numbers(catalog)
+            if catalog.uncommitted is None:
+                self._note_rights(catalog)
+            if not self._names:
+                return
+
+    def rights(self, key: Name) -> Rights:
+        """Those that the table, or one of its sequences, gets back."""
+        return Rights.on((RELATION, *key), self._then.access) & self._rights[key]
+
+    def last_drawn(self, sequence: FormerSequence) -> int | None:
+        """The furthest value that a sequence may have handed out, then or since."""
+        return self._last[sequence.kept.key]
+
+    def goes_on(self, sequence: FormerSequence) -> bool:
+        """Whether a sequence is still there under its name, and has never been set back."""
+        key = sequence.kept.key
+        return self._names.get(key) == key and key not in self._set_back
+
+    def _note_numbers(self, catalog: Catalog) -> None:
+        for key, former in self._sequences.items():
+            now = catalog.sequence(*self._names[key]) if key in self._names else None
+            last = self._last[key]
+            if now is None:
+                continue
+            if last is None or former.cycles:
+                self._last[key] = now.reserved
+            elif now.reserved is None or (last - now.reserved) // former.step > BLOCK:
+                self._set_back.add(key)  # Less is what closing the database gives back.
+            elif (now.reserved - last) * former.step > 0:
+                self._last[key] = now.reserved
+
+    def _note_rights(self, catalog: Catalog) -> None:
+        old, new = self._before.objects(), catalog.objects()
+        gone, come = old - new, new - old
+        for key, name in list(self._names.items()):
+            target: Object = (RELATION, *name)
+            if gone == {target} and len(come) == 1:  # Renamed, as `Catalog.following` has it.
+                (target,) = come
+            if target in new and target[0] == RELATION:
+                self._names[key], self._rights[key] = target[1:], Rights.on(target, catalog.access)
+            else:
+                del self._names[key]
+        self._before = catalog
+
+
+def catalogs_behind(restored: Restored, timelines: Sequence[Timeline], scratch: Path) -> Iterator[Catalog]:
+    """Those behind what was restored from the first of some timelines. Raises errors.Error."""
+    first, *later = timelines
+    yield from _catalogs(first, restored.position, scratch)
+    for timeline in later:
+        for base in timeline.bases()[:1]:
+            yield decode(base.catalog)
+            yield from _catalogs(timeline, base.catalog_position, scratch)
+
+
+def _catalogs(timeline: Timeline, after: int, scratch: Path) -> Iterator[Catalog]:
+    for change in changes_in(timeline, timeline.segments(after), scratch):
+        if isinstance(change, CatalogChange) and change.position > after:
+            yield decode(change.data)

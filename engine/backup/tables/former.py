@@ -1,0 +1,184 @@
+"""A table as a restored database has it: the statements that make it once more, under any name, and its rows.
+
+Leaves to others: which names are free, and running the statements (`bringing_back.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+
+from ...catalog.model import Catalog, KeyKind, Sequence, Table, UniqueKey
+from ...catalog.triggers import Trigger, triggers_of
+from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
+from ...gateway.outline import Definition, foreign_keys
+from ...running.defining.blueprints import Blueprint, blueprint_of
+from ...running.defining.sequences import drawn_by
+from ...shards.definitions import Constraint, constraints_of, default_name
+from ...shards.names import table_on
+from ...sql.constraints import without_foreign_keys
+from ...sql.declared_types import POSTGRESQL, declared_types, redeclared
+from ...sql.sequences import with_sequences
+from ...storage import duck
+from ...types import Column, quote_identifier, quote_string
+
+Name = tuple[str, str]
+"""(schema, name)"""
+
+
+def written(name: Name) -> str:
+    """As SQL has it, whatever is attached."""
+    return ".".join(map(quote_identifier, (HOME, *name)))
+
+
+def folded(name: Name) -> Name:
+    """As the catalog keeps things."""
+    return name[0].lower(), name[1].lower()
+
+
+def shown(name: Name) -> str:
+    """For people."""
+    return name[1] if name[0].lower() == "main" else ".".join(name)
+
+
+@dataclass(frozen=True, slots=True)
+class FormerSequence:
+    """options: what stands behind its name in a CREATE SEQUENCE. step: by which it counts."""
+
+    kept: Sequence
+    options: str
+    step: int
+    cycles: bool
+
+
+@dataclass(frozen=True, slots=True)
+class FormerTable:
+    """catalog: of its database. constraints: those that DuckDB keeps. sequences: that it draws from, or owns.
+
+    foreign_keys: its own, each as what stands behind ADD. referring: the statements that make those of other tables.
+    """
+
+    catalog: Catalog
+    blueprint: Blueprint
+    constraints: list[Constraint]
+    sequences: list[FormerSequence]
+    foreign_keys: list[str]
+    referring: list[Definition]
+    triggers: list[Trigger]
+
+    @classmethod
+    def of(cls, past: Gateway, table: Table) -> FormerTable:
+        """A table of a restored database. Raises errors.Error."""
+        catalog = past.catalog
+        drawn = drawn_by(past, [table])
+        owned = [one for one in catalog.sequences if one.owner == table.key and one not in drawn]
+        with past.asking() as connection:
+            blueprint, constraints = blueprint_of(connection, table), constraints_of(connection, table)
+            sequences = [_sequence(connection, one) for one in (*drawn, *owned)]
+        own: list[str] = []
+        referring: list[Definition] = []
+        children = {
+            (one.key, key.name)
+            for one in catalog.ready_tables()
+            for key in one.foreign_keys
+            if key.parent_key == table.key
+        }
+        for one in (one for one in foreign_keys(past) if one.kind == "foreign key"):
+            place = folded((one.schema, one.name))
+            clause = one.sql.removeprefix(
+                f"ALTER TABLE {quote_identifier(one.schema)}.{quote_identifier(one.name)} ADD "
+            )
+            if place == table.key:
+                own.append(clause)
+            elif any(
+                child == place and clause.startswith(f"CONSTRAINT {quote_identifier(name)} ")
+                for child, name in children
+            ):
+                referring.append(one)
+        triggers = [one for one in triggers_of(catalog) if one.table[1:] == table.key]
+        return cls(catalog, blueprint, constraints, sequences, own, referring, triggers)
+
+    @property
+    def table(self) -> Table:
+        """As its catalog has it."""
+        return self.blueprint.table
+
+    @property
+    def columns(self) -> list[Column]:
+        """Those with values of their own."""
+        return [column for column in self.table.columns if column.name not in self.blueprint.generated]
+
+    @property
+    def rows_sql(self) -> str:
+        """A query for these columns of all rows, in the restored database."""
+        table, listed = self.table, ", ".join(quote_identifier(column.name) for column in self.columns)
+        return " UNION ALL ".join(
+            f"SELECT {listed} FROM {table_on(home, table.schema, table.name)}" for home in table.homes
+        )
+
+    def statements(
+        self, name: Name, sequences: Mapping[Name, Name], placed: str, index_name: Callable[[str], str]
+    ) -> list[str]:
+        """What makes it, empty, without foreign keys and triggers.
+
+        sequences: by the key of each of its own, the one to draw from instead. placed: an ON clause, or nothing.
+        index_name: gives the name that one of its indexes is to have.
+        """
+        table = self.table
+        kept = {key.name.lower(): key for key in table.unique_keys if key.kind is KeyKind.INDEX}
+        indexes = []
+        for index, is_unique, keys, comment in self.blueprint.indexes:
+            key = kept.get(index.lower())  # Its condition is kept in parentheses.
+            condition = f" WHERE {key.condition[1:-1]}" if key is not None and key.condition else ""
+            indexes.append((index_name(index), is_unique or key is not None, keys + condition, comment))
+        columns_sql = f"{self._columns_sql(sequences)} {table.strategy.clause()} {placed}"
+        renamed = replace(table, name=name[1])
+        blueprint = replace(self.blueprint, table=renamed, columns_sql=columns_sql, indexes=tuple(indexes))
+        return blueprint.statements(f"{HOME}.{quote_identifier(name[0])}")
+
+    def _columns_sql(self, sequences: Mapping[Name, Name]) -> str:
+        def drawn(name: tuple[str, ...]) -> Name | None:
+            return sequences.get(folded((name[-2] if name[1:] and name[-2] != HOME else "main", name[-1])))
+
+        head = "CREATE TABLE t "
+        text = without_foreign_keys(head + with_sequences(self.blueprint.columns_sql, drawn))
+        text = redeclared(text, declared_types(self.table.columns), lambda kind, _: f"{POSTGRESQL}.{kind}")
+        kept = [self._constraint(key) for key in self.table.unique_keys if key.kind is not KeyKind.INDEX]
+        return ", ".join([text.removeprefix(head).rstrip().removesuffix(")"), *kept]) + ")"
+
+    def _constraint(self, key: UniqueKey) -> str:
+        is_usual = key.name == default_name(self.table.name, key.kind, key.columns)
+        named = "" if is_usual else f"CONSTRAINT {quote_identifier(key.name)} "
+        timing = " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
+        return f"{named}{key.kind} ({', '.join(key.parts)}){timing}"
+
+    def constraint_names(self, made: list[Constraint]) -> list[str]:
+        """The names that users gave, for the same constraints in the order that a new table has them in."""
+        given: dict[str, list[str]] = {}
+        for one, name in zip(self.constraints, self.table.constraint_names, strict=False):
+            given.setdefault(one.text, []).append(name)
+        return [given[one.text].pop(0) if given.get(one.text) else "" for one in made]
+
+    def sequence_statements(self, former: FormerSequence, name: Name, last: int | None) -> list[str]:
+        """What makes one of its sequences anew. last: the value that may have been handed out last."""
+        text, first = written(name), former.kept.first
+        made = [f"CREATE SEQUENCE {text} {former.options}"]
+        if last is not None:
+            made.append(f"SELECT setval({quote_string(text)}, {last})")
+        elif first is not None:
+            made.append(f"ALTER SEQUENCE {text} RESTART WITH {first}")
+        comments = (one for one in self.catalog.comments if one.is_about("SEQUENCE", *former.kept.key))
+        return made + [replace(one, schema=name[0], name=name[1]).sql for one in comments]
+
+
+def _sequence(connection: duck.Connection, sequence: Sequence) -> FormerSequence:
+    ((start, lowest, highest, step, cycles),) = duck.rows(
+        connection,
+        "SELECT start_value, min_value, max_value, increment_by, cycle FROM system.main.duckdb_sequences()"
+        " WHERE database_name = $1 AND system.main.lower(schema_name) = $2"
+        " AND system.main.lower(sequence_name) = $3",
+        [HOME, *sequence.key],
+    )
+    options = f"INCREMENT BY {step} MINVALUE {lowest} MAXVALUE {highest} START WITH {start}"
+    return FormerSequence(sequence, f"{options} {'CYCLE' if cycles else 'NO CYCLE'}", step, cycles)

@@ -1,0 +1,158 @@
+"""What it takes to have a former table in the database as that is now, and what cannot come back.
+
+Promises: nothing that is there is changed. A sequence is shared only with those it was shared with, and only if it has
+not begun anew; else the table gets one that is as far as that ever was. Under another name a table gets no foreign keys
+and no triggers: a copy to look at must not stand in the way of changes to other tables, nor make any.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from itertools import chain, count
+
+from ...access.roles import RELATION, Object
+from ...catalog.triggers import TRIGGER
+from ...errors import Notice
+from ...gateway.gateway import Gateway
+from ...shards.definitions import owners_of_index
+from ...types import quote_identifier
+from .fate import Fate, Rights
+from .former import FormerSequence, FormerTable, Name, folded, shown, written
+
+
+@dataclass(frozen=True, slots=True)
+class Addition:
+    """A statement behind the rows, without which the table is still worth having. what: it makes, for people."""
+
+    what: str
+    sql: str
+
+    def left_out(self, why: str) -> Notice:
+        """That it was not run."""
+        return _warning(f"{self.what} was left out: {why}", self.sql)
+
+
+class Plan:
+    """For the catalog in force; a name that is taken meanwhile fails its statement. Raises errors.Error.
+
+    statements: make the table, empty. additions: come behind its rows. rights: of all that these make.
+    """
+
+    def __init__(self, gateway: Gateway, former: FormerTable, fate: Fate, name: Name) -> None:
+        self._gateway, self._former, self._fate, self._name = gateway, former, fate, name
+        self._is_copy = folded(name) != former.table.key
+        self._taken = {target[1:] for target in gateway.catalog.objects() if target[0] == RELATION}
+        self._taken.add(folded(name))
+        self.statements: list[str] = []
+        self.additions: list[Addition] = []
+        self.rights: dict[Object, Rights] = {}
+        self.notices: list[Notice] = []
+
+        self._need_schema(name[0])
+        own = [(one, self._make_sequence(one)) for one in former.sequences if not self._is_shared(one)]
+        renamed = {one.kept.key: new for one, new in own if folded(new) != one.kept.key}
+        placed = "" if gateway.groups is None else "ON ALL NODES"
+        self.statements += former.statements(name, renamed, placed, self._index_name)
+        for one, new in own:
+            if one.kept.owner == former.table.key or folded(new) != one.kept.key:
+                identity = f" GENERATED {one.kept.identity}" if one.kept.identity else ""
+                self.statements.append(f"ALTER SEQUENCE {written(new)} OWNED BY {written(name)}{identity}")
+        self._give_rights()
+        self._add_keys()
+        self._add_triggers()
+
+    def _need_schema(self, schema: str) -> None:
+        target: Object = ("SCHEMA", "main", schema.lower())
+        if target not in self.rights and not self._gateway.has_schema(schema):
+            self.statements.append(f"CREATE SCHEMA {quote_identifier(schema)}")
+            self.rights[target] = Rights.on(target, self._former.catalog.access)
+
+    def _is_shared(self, sequence: FormerSequence) -> bool:
+        now = self._gateway.catalog.sequence(*sequence.kept.key)
+        if now is None or (sequence.kept.owner == self._former.table.key and now.owner is not None):
+            return False
+        return self._fate.goes_on(sequence)
+
+    def _make_sequence(self, sequence: FormerSequence) -> Name:
+        kept = sequence.kept
+        name = kept.schema, kept.name
+        if kept.key in self._taken or (self._is_copy and kept.owner == self._former.table.key):
+            name = self._name[0], self._free(kept.name, lambda _: False)
+            if kept.owner != self._former.table.key:
+                self.notices.append(
+                    _warning(
+                        f'the sequence "{kept.name}" has begun anew, so the table draws from "{name[1]}"'
+                    )
+                )
+        self._taken.add(folded(name))
+        self._need_schema(name[0])
+        self.statements += self._former.sequence_statements(sequence, name, self._fate.last_drawn(sequence))
+        self.rights[(RELATION, *folded(name))] = self._fate.rights(kept.key)
+        return name
+
+    def _index_name(self, index: str) -> str:
+        with self._gateway.asking(about_rows=False) as connection:
+
+            def is_used(name: str) -> bool:
+                return bool(owners_of_index(connection, self._gateway.catalog, (self._name[0], name)))
+
+            name = self._free(index, is_used) if self._is_copy or is_used(index) else index
+        self._taken.add(folded((self._name[0], name)))
+        return name
+
+    def _free(self, former: str, is_used: Callable[[str], bool]) -> str:
+        """A name for what was called so: `t_id_seq` of `t` is `t_before_id_seq` of `t_before`."""
+        schema, table = self._name
+        wanted = f"{table}_{former.removeprefix(f'{self._former.table.name}_')}"
+        names = chain([wanted], (f"{wanted}{number}" for number in count(1)))
+        return next(name for name in names if folded((schema, name)) not in self._taken and not is_used(name))
+
+    def _give_rights(self) -> None:
+        then, key = self._former.catalog.access, self._former.table.key
+        target: Object = (RELATION, *folded(self._name))
+        had = Rights.on((RELATION, *key), then)
+        self.rights[target] = self._fate.rights(key)
+        has = Rights.on(target, self.rights[target].given(target, self._gateway.catalog.access))
+        names = {role.identity: role.name for role in then.roles.values()}
+        if has.owner != had.owner:
+            owner = names[had.owner]
+            self.notices.append(
+                _warning(f'the table belongs to the superusers: "{owner}" has ceased to own it')
+            )
+        if lost := [
+            names.get(role, role) for role, rights in had.grants.items() if has.grants.get(role) != rights
+        ]:
+            self.notices.append(
+                _warning(f"rights that were lost since are not given back: to {', '.join(lost)}")
+            )
+
+    def _add_keys(self) -> None:
+        for clause in self._former.foreign_keys:
+            self._add(Addition("a foreign key", f"ALTER TABLE {written(self._name)} ADD {clause}"))
+        for one in () if self._is_copy else self._former.referring:
+            if self._gateway.catalog.table(one.schema, one.name) is not None:
+                what = f'a foreign key of "{shown((one.schema, one.name))}"'
+                self.notices.append(Addition(what, one.sql).left_out("no other table is changed"))
+
+    def _add_triggers(self) -> None:
+        there = {role.identity for role in self._gateway.catalog.access.roles.values()}
+        for trigger in self._former.triggers:
+            addition = Addition(f'the trigger "{trigger.parts.name}"', trigger.definition.sql)
+            target: Object = (TRIGGER, *trigger.definition.key[1:])
+            rights = Rights.on(target, self._former.catalog.access)
+            if rights.owner and rights.owner not in there:  # Without one it would run as a superuser.
+                self.notices.append(addition.left_out("its owner is gone"))
+            elif self._add(addition):
+                self.rights[target] = rights
+
+    def _add(self, addition: Addition) -> bool:
+        if self._is_copy:
+            self.notices.append(addition.left_out("the table has another name"))
+        else:
+            self.additions.append(addition)
+        return not self._is_copy
+
+
+def _warning(message: str, hint: str | None = None) -> Notice:
+    return Notice(message, sqlstate="01000", hint=hint, severity="WARNING")

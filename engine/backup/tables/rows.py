@@ -1,0 +1,64 @@
+"""The rows of a former table on their way into the running database.
+
+Promises: every value stays what it was, and memory is bounded. They come as Arrow where that is sure to keep them,
+else by way of a DuckDB file.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from functools import partial
+from itertools import chain
+from pathlib import Path
+
+import pyarrow as pa
+
+from ...gateway.gateway import Gateway
+from ...results.result import Result
+from ...running.changing.load import BATCH_ROWS
+from ...running.changing.staged import arrow_moves
+from ...storage import duck, interruption, settings
+from ...storage.rows import HANDED_IN
+from ...types import Parameters, quote_identifier, quote_string
+from .former import FormerTable, Name, written
+
+Execute = Callable[[str, Parameters, pa.RecordBatchReader | None], Result]
+Load = Callable[[Execute, Name], int]
+"""Inserts all rows into a table, and tells how many they are."""
+
+
+@contextmanager
+def loading(running: Gateway, past: Gateway, former: FormerTable, folder: Path) -> Iterator[Load]:
+    """What loads the rows, as often as it is called inside. folder: for a file. Raises errors.Error."""
+    with past.asking() as source:
+        settings.settle(source)
+        if arrow_moves(former.columns):
+            yield partial(_as_arrow, source, former)
+            return
+        name, file = f"restored_{uuid.uuid4().hex}", quote_string(str(folder / "rows.duckdb"))
+        with interruption.woken_by_stop(partial(duck.interrupt, source)):
+            duck.execute(source, f"ATTACH {file} AS {name} (STORAGE_VERSION '{duck.STORAGE_VERSION}')")
+            duck.execute(source, f"CREATE TABLE {name}.r AS {former.rows_sql}")
+            duck.execute(source, f"DETACH {name}")
+    with running.asking(about_rows=False) as connection:
+        duck.execute(connection, f"ATTACH {file} AS {name} (READ_ONLY)")
+        try:
+            yield lambda execute, table: execute(_insert(former, table, f"{name}.r"), None, None).rowcount
+        finally:
+            duck.clean_up(connection, f"DETACH {name}")
+
+
+def _as_arrow(source: duck.Connection, former: FormerTable, execute: Execute, table: Name) -> int:
+    with closing(duck.arrow_stream(source, former.rows_sql, None, BATCH_ROWS)) as batches:
+        first = next(batches, None)
+        if first is None:
+            return 0
+        rows = pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))
+        return execute(_insert(former, table, quote_identifier(HANDED_IN)), None, rows).rowcount
+
+
+def _insert(former: FormerTable, table: Name, source: str) -> str:
+    listed = ", ".join(quote_identifier(column.name) for column in former.columns)
+    return f"INSERT INTO {written(table)} ({listed}) SELECT * FROM {source}"

@@ -1,0 +1,164 @@
+"""The settings of the archive, who may change them, and what tells of it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.alerts.builtin import BUILT_IN
+from duckraft.engine.alerts.conditions import Conditions
+from duckraft.engine.catalog.store import FORMAT_WITH_ARCHIVE, CatalogStore
+from duckraft.engine.database import Database
+from duckraft.engine.gateway.archive_settings import OF_ARCHIVE
+from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.running.describing import describe
+from duckraft.engine.session import Session
+from tests.engine.backup.commanded import archived_in, error_of
+from tests.engine.running.support import until
+
+
+def firing(database: Database) -> set[str]:
+    conditions = Conditions(lambda _: database.session())
+    return {
+        key
+        for key, rule in BUILT_IN.items()
+        if key.startswith(("archive", "backup")) and conditions.look(rule).is_true
+    }
+
+
+def metrics(database: Database) -> dict[str, float]:
+    sql = "SELECT name, value FROM duckraft.metrics WHERE name SIMILAR TO 'duckraft_(archive|backup).*'"
+    return dict(database.queries.run(sql).fetchall())
+
+
+def test_settings_are_read_like_others_also_after_a_restart(tmp_path: Path) -> None:
+    with archived_in(tmp_path) as db:
+        db.run("SET GLOBAL archive_retention TO '90 days'", "SET GLOBAL archive_backup_interval = '90min'")
+        audited = [row for (row,) in db.run("SELECT statement FROM duckraft.audit")]
+        assert f"SET GLOBAL archive = '{db.location}'" in audited
+    with Database.open(tmp_path / "data") as database, database.session() as session:
+        for name, value in zip(OF_ARCHIVE, (str(db.location), "", "90d", "90min"), strict=True):
+            for sql in (
+                f"SHOW {name}",
+                f"SELECT current_setting('{name}')",
+                f"SELECT value FROM duckdb_settings() WHERE name = '{name}'",
+            ):
+                assert session.execute(sql).fetchall()[0][0] == value, sql
+        session.execute("SET GLOBAL archive_retention = DEFAULT;")
+        session.execute("RESET GLOBAL archive")
+        both = "SELECT current_setting('archive'), current_setting('archive_retention')"
+        assert session.execute(both).fetchall() == [("", "7d")]
+        assert (database.backups.status(), database.backups.backups()) == (None, [])
+
+
+def test_what_cannot_be_is_refused(tmp_path: Path) -> None:
+    with archived_in(tmp_path) as db:
+        before = db.database.catalog.archive
+        for sql, sqlstate in (
+            ("SET GLOBAL archive_retention = 7", "22023"),
+            ("SET GLOBAL archive_backup_interval = '0s'", "22023"),
+            ("SET GLOBAL archive = 'ftp://host/x'", "22023"),
+            ("SET archive = 'x'", "42601"),
+            ("SHOW COMMITS LIMIT 1.5", "42601"),
+            ("RESTORE TABLE t", "42601"),
+        ):
+            assert error_of(db.session, sql).sqlstate == sqlstate, sql
+        for sql in ("RESET GLOBAL archive", "BACKUP", "VERIFY BACKUP", "RESTORE TABLE t AS OF 'now'"):
+            db.run("BEGIN")
+            assert error_of(db.session, sql).sqlstate == "25001"
+            db.run("ROLLBACK")
+        db.run("SET default_transaction_read_only = on")
+        assert error_of(db.session, "RESTORE TABLE t AS OF 'now'").sqlstate == "25006"
+        assert db.database.catalog.archive == before
+
+
+@pytest.mark.parametrize("name", OF_ARCHIVE)
+def test_no_right_is_enough_to_change_a_setting(database: Database, session: Session, name: str) -> None:
+    def refusals(client: Client) -> set[str]:
+        with database.session(client) as remote:
+            return {
+                error_of(remote, sql).sqlstate
+                for sql in (f"SET GLOBAL {name} = '1h'", f"RESET GLOBAL {name}")
+            }
+
+    assert refusals(Client(protocol="postgres")) == {"42501"}
+    for sql in ("CREATE USER ada", "GRANT ALL ON SYSTEM TO ada", "CREATE USER root SUPERUSER"):
+        session.execute(sql)
+    assert refusals(Client("ada", "postgres")) == {"42501"}
+    assert refusals(Client("root", "postgres")) == {"0A000"}
+
+
+def test_where_the_archive_is_is_not_for_everybody(database: Database, session: Session) -> None:
+    session.execute("CREATE USER ada")
+    with database.session(Client("ada", "postgres")) as ada:
+        for sql in (
+            *("SHOW ARCHIVE", "SHOW archive_key_file", "SELECT current_setting('archive')"),
+            *("SELECT duckraft_option('archive')", "FROM duckraft.all_archive"),
+        ):
+            assert error_of(ada, sql).sqlstate == "42501", sql
+        assert ada.execute("SELECT current_setting('archive_retention')").fetchall() == [("7d",)]
+
+
+def test_the_built_in_role_cannot_be_changed_and_is_not_for_earlier_programs(tmp_path: Path) -> None:
+    with Database.open(tmp_path) as database, database.session() as session:
+        for sql in ("CREATE USER ada", "CREATE ROLE backup", "GRANT duckraft_backup TO ada"):
+            session.execute(sql)
+        for sql in (
+            *("DROP ROLE duckraft_backup", "ALTER ROLE duckraft_backup LOGIN", "CREATE ROLE duckraft_backup"),
+            *("GRANT OPERATE ON SYSTEM TO duckraft_backup", "ALTER ROLE duckraft_backup RENAME TO other"),
+        ):
+            assert error_of(session, sql).sqlstate == "42939", sql
+        ada = database.session(Client("ada", "postgres"))
+        assert error_of(ada, "BACKUP").sqlstate == "55000"
+        session.execute("REVOKE duckraft_backup FROM ada")
+        assert error_of(ada, "BACKUP").sqlstate == "42501"
+    store = CatalogStore(tmp_path)
+    store.load()
+    assert store.format == FORMAT_WITH_ARCHIVE
+
+
+def test_columns_are_told_before_a_command_runs(tmp_path: Path) -> None:
+    with archived_in(tmp_path) as db:
+        db.run("CREATE TABLE t (k INTEGER)")
+        for sql in (
+            "BACKUP",
+            "VERIFY BACKUP",
+            "SHOW COMMITS",
+            "RESTORE TABLE t AS OF 'now' AS u",
+        ):
+            assert describe(db.session.context, sql).columns == db.session.execute(sql).columns
+
+
+def test_a_store_that_is_gone_alarms_until_it_is_back(tmp_path: Path) -> None:
+    with archived_in(tmp_path) as db:
+        backups = db.database.backups
+        assert (backups.status().state, firing(db.database)) == ("sending", set())
+        db.location.rename(tmp_path / "away")
+        db.run("CREATE TABLE t AS SELECT 1 AS k")
+        until(lambda: firing(db.database) == {"archive_failing"})
+        found = metrics(db.database)
+        assert found["duckraft_archive_failing"] == 1
+        assert min(found["duckraft_archive_waiting_bytes"], found["duckraft_backup_age_seconds"]) > 0
+        (tmp_path / "away").rename(db.location)
+        until(lambda: not firing(db.database))
+        assert backups.restore_table("t", timedelta(0), name="u").rows == 1
+
+
+def test_an_archive_that_is_behind_has_a_gap_or_no_recent_backup_alarms(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with archived_in(tmp_path) as db:
+        service = db.database.gateway.backups
+        well = service.status()
+        for changes, expected in (
+            ({"lag_s": 61.0}, {"archive_stale"}),
+            ({"gaps": 1}, {"archive_gap"}),
+            ({"next_backup_at": well.last_backup_at}, {"backup_overdue"}),
+            ({"next_backup_at": None}, {"backup_overdue"}),
+            ({"next_backup_at": None, "lag_s": 61.0, "state": "standing by"}, set()),
+        ):
+            monkeypatch.setattr(service, "status", lambda changes=changes: replace(well, **changes))
+            assert firing(db.database) == expected

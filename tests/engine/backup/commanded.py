@@ -1,0 +1,58 @@
+"""A database with an archive, for tests of the statements about it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.session import Session
+from duckraft.engine.types import Row
+
+
+@dataclass(frozen=True)
+class Archived:
+    """session: of the program that embeds the database. location: of the archive."""
+
+    database: Database
+    session: Session
+    location: Path
+
+    def run(self, *statements: str) -> list[Row]:
+        """The rows of the last."""
+        return [self.session.execute(sql).fetchall() for sql in statements][-1]
+
+    def user(self, name: str) -> Session:
+        """A session of a remote client."""
+        return self.database.session(Client(user=name, protocol="postgres"))
+
+    def told(self) -> list[str]:
+        """The notices since the last call."""
+        return [notice.message for notice in self.session.take_notices()]
+
+
+@contextmanager
+def archived_in(folder: Path) -> Iterator[Archived]:
+    """A new one, with its first base backup."""
+    with Database.open(folder / "data", shards=2, threads=2) as database:
+        database.backups.configure(str(folder / "archive"))
+        yield Archived(database, database.session(), folder / "archive")
+
+
+def now() -> str:
+    """This moment, as a statement names it."""
+    return f"'{datetime.now(UTC)}'"
+
+
+def error_of(session: Session, sql: str) -> Error:
+    """What a statement fails with."""
+    with pytest.raises(Error) as caught:
+        session.execute(sql).fetchall()
+    return caught.value
