@@ -78,6 +78,9 @@ def _back_up(call: Call) -> Result:
 
 def _verify(call: Call) -> Result:
     found = _backups(call, "VERIFY BACKUP").verify(call.arguments.strings.get("backup"))
+    if call.gateway.catalog.grouped:
+        hint = "Groups have archives of their own, which `duckraft restore` tries."
+        call.tell([Notice("tables over groups were not verified", "01000", hint=hint, severity="WARNING")])
     return rows_result(_VERIFIED, [astuple(found)], "VERIFY")
 
 
