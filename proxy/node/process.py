@@ -23,6 +23,7 @@ from duckraft.engine.replication.journal import BaseBackupNeededError
 from ..address import Address
 from ..server import Server
 from ..serving import Announce, prepare_process, serve_clients
+from ..tls import certificates_in
 from .alerts import SharedAlerts
 from .archiving import ClusterArchiving
 from .balancer import Balancer
@@ -105,6 +106,9 @@ def _run(options: NodeOptions, announce: Announce) -> None:
 
         member = ClusterMember(options.member, running, prepare=prepare, failed=ending.fail)
         running.callback(sessions[0].exchange.close)
+        if (tls := options.member.tls) is not None:
+            files = {"node": tls.certificate, "node authority": tls.authority}
+            member.data.replica.gateway.certificates["nodes"] = certificates_in(files)
         duties = _take_up(member, sessions[0])
         running.callback(duties.close)
         told[0].know(member.data.replica, duties)
