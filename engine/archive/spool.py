@@ -53,10 +53,10 @@ class Spool:
             return list(self._sizes)
 
     @property
-    def is_original(self) -> bool:
-        """Whether `claim` was called for this very directory, and not for one of which it is a copy."""
+    def is_copy(self) -> bool:
+        """Whether it was made in another directory, of which this one is a copy."""
         try:
-            return (self.path / _OWNER).read_text() == str(self.path.stat().st_ino)
+            return (self.path / _OWNER).read_text() not in ("", str(self.path.stat().st_ino))
         except OSError:
             return False
 
@@ -69,19 +69,22 @@ class Spool:
             return False
 
     def claim(self) -> None:
-        """Note which directory this is."""
+        """Make it, if it is not there, and note which directory it is in."""
         try:
-            self._make()
-            write_durably(self.path / _OWNER, str(self.path.stat().st_ino).encode())
-            sync_directory(self.path)
+            if not (self.path / _OWNER).exists():
+                self.path.parent.mkdir(0o700, exist_ok=True)
+                self.path.mkdir(0o700, exist_ok=True)
+                write_durably(self.path / _OWNER, str(self.path.stat().st_ino).encode())
+                for folder in (self.path, self.path.parent, self.path.parent.parent):
+                    sync_directory(folder)
         except OSError as error:
             raise file_error(error, f'cannot write to "{self.path}"') from None
 
     def add(self, segment: Segment, packed: bytes) -> None:
         """Keep one more, which comes behind the others. One thread at a time."""
+        self.claim()
         new = self.path / _NEW
         try:
-            self._make()
             write_durably(new, packed, 0o600)
             new.replace(self.path / segment.name)
             sync_directory(self.path)
@@ -113,13 +116,6 @@ class Spool:
     def _unlink(self, segment: Segment) -> None:
         with suppress(OSError):  # If it is found again, it is found to be in the archive.
             (self.path / segment.name).unlink()
-
-    def _make(self) -> None:
-        if not self.path.exists():
-            self.path.parent.mkdir(0o700, exist_ok=True)
-            self.path.mkdir(0o700)
-            sync_directory(self.path.parent)
-            sync_directory(self.path.parent.parent)
 
 
 def remove_spools(directory: Path, but: str) -> None:

@@ -32,7 +32,7 @@ from ..replication.journal import not_primary
 from ..replication.shard_log import ClusterLog
 from ..storage import interruption
 from ..storage.interruption import CancellableLock
-from ..storage.log_clock import now_us
+from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from ..threads import start_thread
 from .base_backups import Backup
 from .companions import Companions
@@ -217,26 +217,32 @@ class Archiver:
     def _publish(self, settings: ArchiveSettings) -> None:
         """A timeline's spool, and the dating of the log, are there before the catalog names it."""
         gateway, directory = self._gateway, self._directory()
-        had_source = self._run is not None
         if settings.timeline in ("", gateway.catalog.archive.timeline):
             gateway.catalogs.publish(replace(gateway.catalog, archive=settings))
             return
-        source = self._run.source if self._run else self._source() or MergedLogs.begin(gateway, directory)
+        with self._lock:
+            had_run = self._run is not None
+            self._end(0)  # First: what it released from now on would be missing in the new timeline.
+        source = self._source() or MergedLogs.begin(gateway, directory)
         try:
             time_us, first = source.now_us(), source.beginning()
             spool = Spool(directory, settings.timeline)
-            spool.claim()
             spool.add(Segment(first, first, time_us), pack(Encoder().take()))
             gateway.catalogs.publish(replace(gateway.catalog, archive=settings))
         except Error as error:
-            if not had_source and error.is_undone:
+            if had_run:
+                self.follow()
+            elif error.is_undone:
                 source.end()
             raise
 
     def _begin(self, settings: ArchiveSettings) -> None:
-        spool, source = Spool(self._directory(), settings.timeline), self._source()
+        spool = Spool(self._directory(), settings.timeline)
+        source = None if spool.is_copy else self._source()
         if source is None:
             raise OperationalError(_COPY, sqlstate="55000")
+        with suppress(Error):  # On a full disk the first segment does it.
+            spool.claim()
         timeline, troubles = cache(partial(_timeline_of, settings)), Troubles()
         shipper = Shipper(source, spool, timeline, troubles)
         self._run = _Run(settings.timeline, timeline, source, shipper, troubles, threading.Event())
@@ -262,6 +268,8 @@ class Archiver:
         """What a thread does for a run."""
         pause_s, next_try_s, expired = LOOK_S, 0.0, None
         while not run.ended.wait(LOOK_S):
+            with run.troubles.noted("history"):
+                self._check_history(run)
             if not run.source.sends or run.shipper.coverage is None or run.troubles.has("send"):
                 continue
             with run.troubles.noted("chores"):
@@ -280,10 +288,16 @@ class Archiver:
                     expire(run.timeline(), retention_s, now_us())
                     expired = state
 
-    def _do_chores(self, run: _Run) -> None:
-        if run.shipper.is_foreign:
+    def _check_history(self, run: _Run) -> None:
+        if run.shipper.is_foreign and run.source.sends:
             self.configure(location=self._gateway.catalog.archive.location)
-            return
+        if (lead_us := run.source.now_us() - now_us()) > CLOCK_LEAD_US:
+            raise OperationalError(
+                f"commits are dated {lead_us // 1_000_000} s ahead of this machine's clock, as one is or was wrong: "
+                "until it has caught up, restore by transaction and not by time"
+            )
+
+    def _do_chores(self, run: _Run) -> None:
         for chore in self.chores:
             chore(run.timeline())
 
@@ -293,7 +307,7 @@ class Archiver:
             return False
         if base is None or not coverage.goes_on_from(base.start):
             return True
-        return run.source.now_us() - base.end_us >= self._gateway.catalog.archive.backup_interval_s * 1e6
+        return now_us() - base.end_us >= self._gateway.catalog.archive.backup_interval_s * 1e6
 
     def _back_up(self, run: _Run, *, is_whole: bool = False) -> BaseBackup:
         def check() -> None:
@@ -303,8 +317,7 @@ class Archiver:
             if not run.source.sends:
                 raise not_primary("another one takes the base backup")
 
-        for chore in self.chores:
-            chore(run.timeline())
+        self._do_chores(run)
         backup = Backup(self._gateway, run.source, run.shipper, run.timeline(), check)
         run.shipper.base = base = backup.take(self._directory(), is_whole=is_whole)
         return base

@@ -1,6 +1,6 @@
 """Base backups: the files of the shards into the archive, and out of it.
 
-A shard's file changes by checkpoints only. So one is written, and there is no other while that file is copied; commits
+A shard's file changes by checkpoints only. So one is written, and others wait while that file is copied; commits
 go on. DuckDB leaves blocks where they are, and a piece that the backup before has is not sent again.
 Promises: a backup counts only when the archive has all its pieces, and the log that makes one moment of them. Files
 that are fetched are what was copied, or there is an error.
@@ -16,7 +16,8 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO, TypeVar
 
@@ -26,6 +27,7 @@ from ..errors import Error, LogDamagedError, OperationalError
 from ..gateway.gateway import Gateway
 from ..storage import interruption
 from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
+from ..transactions.lull import Lull
 from ..transactions.store import ShardStore
 from ..version import __version__
 from .shipping import Shipper
@@ -38,7 +40,12 @@ _AT_ONCE = 4
 """Pieces that are on their way: a store far away answers slowly, and many at once."""
 PATIENCE_S = 20.0
 """For how long a backup waits for transactions and readers that are in its way."""
-_AGAIN_S = 0.05
+LULL_S = 0.5
+"""For how long new transactions wait at most, so that a checkpoint can be written."""
+_BEFORE_LULL_S, _BETWEEN_LULLS_S = 0.3, 4.0
+_COPIES = 5
+"""How often a file is copied: an urgent checkpoint, as for DROP MACRO, does not wait for a store."""
+_AGAIN_S = 0.02
 _FLUSH_S = 600.0
 
 _T = TypeVar("_T")
@@ -120,14 +127,36 @@ class Backup:
         return self._shipper.coverage is not None and self._shipper.coverage.goes_on_from(position)
 
     def _copy(self, store: ShardStore, directory: Path, name: str) -> ShardFile:
-        positions: list[int] = []
-        for _ in self._tries():
-            with store.without_checkpoints(lambda: positions.append(self._source.position_of(store))):
-                if positions:
-                    with (directory / name).open("rb") as file:
-                        pieces = tuple(in_parallel(self._send, self._read(file)))
-                    return ShardFile(store.number, name, positions[0], pieces)
-        raise _busy(f'"{name}" cannot be written while somebody reads rows of it that were changed since')
+        for _ in range(_COPIES):
+            overruns = store.overrun_backups
+            with self._checkpointed(store, name) as position, (directory / name).open("rb") as file:
+                pieces = tuple(in_parallel(self._send, self._read(file)))
+            if store.overrun_backups == overruns:
+                return ShardFile(store.number, name, position, pieces)
+            self._known.update((piece.digest, piece) for piece in pieces)
+        raise _busy(f'"{name}" was written again and again while it was copied')
+
+    @contextmanager
+    def _checkpointed(self, store: ShardStore, name: str) -> Iterator[int]:
+        """While a shard's file has all its commits up to a position. On a busy shard that takes a lull."""
+        transactions, lull = self._gateway.transactions, Lull(0)
+        next_lull_s = time.monotonic() + _BEFORE_LULL_S
+        try:
+            for _ in self._tries():
+                if time.monotonic() > next_lull_s:
+                    transactions.lull = lull = Lull(LULL_S)
+                    next_lull_s = time.monotonic() + _BETWEEN_LULLS_S
+                with store.backing_up(partial(self._source.position_of, store)) as position:
+                    if position is not None:
+                        lull.end()
+                        yield position
+                        return
+        finally:
+            lull.end()
+            transactions.lull = None
+        raise _busy(
+            f'"{name}" cannot be written while a transaction that has changed it, or an old reader, is open'
+        )
 
     def _read(self, file: BinaryIO) -> Iterator[bytes]:
         """A load may add blocks meanwhile, of which the checkpoint knows nothing."""

@@ -21,6 +21,7 @@ from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..errors import DataError, OperationalError
 from ..storage.directory import SHARDS_NAME, file_error, sync_directory
+from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from .replaying import Replayed
 from .shipping import IDLE_S
 
@@ -173,6 +174,7 @@ class _Cut:
 
         for change in changes.read(until=None if target == LATEST else is_enough):
             if change.position > base.end and not target.has(change.position, change.time_us):
+                self._check_is_later(change)
                 return
             self.position, self.resume = change.position, change.resume
             self.time_us = max(self.time_us, change.time_us)
@@ -186,6 +188,15 @@ class _Cut:
         if target == LATEST:
             self.position, self.resume = changes.position, changes.resume
             self.time_us = max(self.time_us, changes.until_us)
+
+    def _check_is_later(self, change: Change) -> None:
+        if self._target.time_us is not None and change.time_us > now_us() + CLOCK_LEAD_US:
+            raise DataError(
+                f"whether the commit at position {change.position} was before {self._target} cannot be told: it is "
+                f"dated {shown(change.time_us)}, which is yet to come",
+                sqlstate="22023",
+                hint="A clock is or was wrong. Restore all, or up to a transaction; SHOW COMMITS lists them.",
+            )
 
 
 _Histories = Sequence[tuple[Timeline, Sequence[BaseBackup]]]

@@ -11,7 +11,8 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from itertools import chain
 
 from ..archive.coverage import Coverage
 from ..archive.objects import pack
@@ -20,7 +21,9 @@ from ..archive.spool import Spool
 from ..archive.timeline import BaseBackup, Segment, Timeline
 from ..errors import OperationalError
 from ..storage import interruption
+from ..storage.log_clock import now_us
 from ..threads import start_thread
+from .forks import differs, last_marks, spooled
 from .sources import Source
 from .troubles import Troubles
 
@@ -54,12 +57,13 @@ class Shipper:
         self._troubles = troubles
         self._cut = spool.newest or Segment(0, 0, 0)
         """How far the log is in the spool or the archive."""
-        self._whole_us = min((one.until_us for one in spool.waiting[:-1]), default=source.now_us())
+        self._whole_us = min((one.until_us for one in spool.waiting[:-1]), default=now_us())
         """When the archive last had everything."""
         self._behind_s: float | None = None
         """Since when a node that does not send has waited for the archive to get more."""
         self._has_office = False
         """Whether `coverage` is of the time since this node has had to send."""
+        self._looked_s = self._cut_s = time.monotonic()
         self._is_leaving = False
         self._cutting = threading.Lock()
         self._arrived = threading.Condition()
@@ -71,18 +75,22 @@ class Shipper:
     @property
     def lag_s(self) -> float:
         """For how long the archive may have lacked something."""
-        return max(self._source.now_us() - self._whole_us, 0) / 1e6
+        return max(now_us() - self._whole_us, 0) / 1e6
 
     def flush(self, timeout_s: float) -> Segment:
         """Return when the archive has all that was acknowledged by now. Raises errors.Error."""
         wanted_us, ends_at = self._source.now_us(), time.monotonic() + timeout_s
         failures = self._troubles.count("send")
+        wanted = Segment(0, 0, 0)
         while True:
-            if self._cut.until_us < wanted_us:
+            if (
+                wanted.until_us < wanted_us
+            ):  # At least once: the clock of an earlier primary may have been ahead.
                 self._cut_segments(even_empty=True)
+                wanted = self._cut
             with self._arrived:
                 tip = None if self.coverage is None else self.coverage.tip
-                if tip is not None and tip.until_us >= wanted_us:
+                if tip is not None and tip.until_us >= wanted_us and tip.last >= wanted.last:
                     return tip
                 self._more.set()
                 self._arrived.wait(_WAIT_S)
@@ -118,14 +126,14 @@ class Shipper:
     def _keep_cutting(self) -> None:
         while not self._closed.wait(INTERVAL_S):
             with self._troubles.noted("spool"):
-                is_idle_for_long = self._source.now_us() - self._cut.until_us > IDLE_S * 1e6
+                is_idle_for_long = time.monotonic() - self._cut_s > IDLE_S
                 self._cut_segments(even_empty=is_idle_for_long and self._source.sends)
 
     def _cut_segments(self, *, even_empty: bool) -> None:
         with self._cutting:
             if self._closed.is_set():
                 return
-            time_us = self._source.now_us()
+            time_us = now_us()
             if self._is_up_to_another(time_us):
                 return
             stretch = self._source.stretch(self._cut.last)
@@ -145,7 +153,7 @@ class Shipper:
 
     def _is_up_to_another(self, time_us: int) -> bool:
         """Pass over what the archive has; whether the rest can be left to the primary for now."""
-        tip = None if self.coverage is None or self.is_foreign else self.coverage.tip
+        tip = None if self.coverage is None else self.coverage.tip
         if tip is not None and tip.last > self._cut.last:
             self._cut = Segment(tip.after, tip.last, max(tip.until_us, self._cut.until_us))
             self._source.release(tip.last)
@@ -164,7 +172,7 @@ class Shipper:
         while self.spool.is_too_large and (waiting := self.spool.waiting):
             self.spool.remove(waiting[0])
         self.spool.add(segment, pack(data))
-        self._cut = segment
+        self._cut, self._cut_s = segment, time.monotonic()
         self._more.set()
 
     def _keep_sending(self) -> None:
@@ -178,11 +186,14 @@ class Shipper:
 
     def _send(self) -> None:
         timeline, sends = self._timeline(), self._source.sends
-        if self.coverage is None or not (sends and self._has_office):
-            self._look(timeline, sends)
+        if self.is_foreign:
+            return
+        is_known = sends and self._has_office and time.monotonic() - self._looked_s < IDLE_S
+        if self.coverage is None or not is_known:
+            self._look(timeline, sends=sends)
         for segment in self.spool.waiting:
             coverage = self.coverage
-            if coverage is None or self.is_foreign or self._closed.is_set():
+            if coverage is None or self._closed.is_set():
                 return
             is_newest = coverage.tip is None or (segment.last, segment.until_us) > (
                 coverage.last,
@@ -204,23 +215,43 @@ class Shipper:
             raise
         self._learn(coverage.with_segments([segment]))
 
-    def _look(self, timeline: Timeline, sends: bool) -> None:
+    def _look(self, timeline: Timeline, *, sends: bool) -> None:
         """Ask the archive what it has: all that matters when this node begins to send, else what is new."""
-        ids = timeline.base_ids()
-        if ids and (self.base is None or self.base.id != ids[-1]):
+        ids, known = timeline.base_ids(), self.base
+        if known is None or ids[-1:] != [known.id]:
             self.base = timeline.newest_base()
-        if sends or self.coverage is None or self.coverage.tip is None:
+        self._looked_s = time.monotonic()
+        is_emptied = known is not None and self.base is None
+        if self.coverage is None or self.coverage.tip is None or is_emptied or sends != self._has_office:
             starts = [one.after for one in self.spool.waiting[:1]] + [self.base.start if self.base else 0]
-            coverage = Coverage().with_segments(timeline.segments(min(starts)))
+            segments = timeline.segments(min(starts))
+            if self.coverage is None and not self._is_own(timeline, segments):
+                return
+            coverage = Coverage().with_segments(segments)
         else:
             coverage = self.coverage.with_segments(timeline.newer_than(self.coverage.tip))
-        self.is_foreign = sends and not self._source.has_had(coverage.last)
         self._has_office = sends
         self._learn(coverage)
 
+    def _is_own(self, timeline: Timeline, segments: Sequence[Segment]) -> bool:
+        """Whether the archive is known to end with this database's log. A node that is behind cannot tell yet."""
+        first = min([self._cut.last, *(one.after for one in self.spool.waiting[:1])])
+        theirs = last_marks(timeline, segments, first)
+        with self._cutting:
+            if self._closed.is_set():
+                return False
+            rest = self._source.stretch(self._cut.last)
+            is_behind = rest.last < max(theirs, default=0)
+            self.is_foreign = (is_behind and rest.until_us > 0) or any(
+                differs(theirs, one) for one in chain(spooled(self.spool, theirs), [rest])
+            )
+        return not is_behind and not self.is_foreign
+
     def _learn(self, coverage: Coverage) -> None:
+        tip, before = coverage.tip, None if self.coverage is None else self.coverage.tip
         with self._arrived:
+            if tip is not None and tip != before:
+                self._source.pass_by(tip.until_us)
+                self._whole_us = max(self._whole_us, min(tip.until_us, now_us()))
             self.coverage = coverage
-            if coverage.tip is not None:
-                self._whole_us = max(self._whole_us, coverage.tip.until_us)
             self._arrived.notify_all()

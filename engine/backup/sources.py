@@ -35,8 +35,8 @@ class Source(Protocol):
     def beginning(self) -> int:
         """The position behind which a timeline begins that is made now."""
 
-    def has_had(self, position: int) -> bool:
-        """Whether a position that the archive had when this node began to send can be of this database."""
+    def pass_by(self, time_us: int) -> None:
+        """All records from now on are of later times."""
 
     def waiting_bytes(self, after: int) -> int:
         """How much it keeps in memory behind a position, for another node to send."""
@@ -81,11 +81,9 @@ class JournalSource:
         """As of `Source`."""
         return self.start()
 
-    def has_had(self, position: int) -> bool:
-        """A primary has all that was ever committed."""
-        if position > self._journal.committed:
-            self._journal.barriers.index(_CONFIRM_S)  # It may be the primary no longer.
-        return position <= self._journal.committed or not self.sends
+    def pass_by(self, time_us: int) -> None:
+        """As of `Source`."""
+        self._journal.clock.pass_by(time_us)
 
     def waiting_bytes(self, after: int) -> int:
         """As of `Source`."""
@@ -93,8 +91,9 @@ class JournalSource:
 
     def stretch(self, after: int) -> Stretch:
         """As of `Source`."""
-        journal, time_us = self._journal, self.now_us()
-        confirmed = None
+        journal, confirmed = self._journal, None
+        with journal.appending:  # All records of earlier times are in the log then.
+            time_us = self.now_us()
         with suppress(OperationalError):  # Another may lead by now, and have acknowledged more.
             confirmed = journal.barriers.index(_CONFIRM_S) if self.sends else None
         committed = journal.committed
@@ -102,6 +101,9 @@ class JournalSource:
         entries = journal.driver.entries_after(after)
         if after < committed and (not after or not entries or entries[0].index > after + 1):
             after = journal.driver.snapshot().index  # No record goes across it.
+        coming = (one.data for one in entries if one.index > committed and one.kind is EntryKind.COMMAND)
+        if next_us := next(filter(None, map(records.time_of, coming)), 0):
+            until_us = min(until_us, next_us - 1)
         entries = [entry for entry in entries if after < entry.index <= committed]
         last = next((entry.index for entry in reversed(entries) if _ends_record(entry)), after)
         return Stretch(after, last, until_us, _records(entries))

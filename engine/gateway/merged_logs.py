@@ -22,7 +22,7 @@ from ..archive.records import Kind, Record, Stretch
 from ..archive.spool import FOLDER, Spool
 from ..catalog.model import Catalog
 from ..catalog.store import encode
-from ..errors import Error
+from ..errors import Error, OperationalError
 from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..storage.log import EntryKind, ShardLog
 from ..storage.log_clock import LogClock
@@ -46,7 +46,9 @@ class MergedLogs:
         self._folder = directory / FOLDER / "catalogs"
         self._clock = LogClock()
         self._logs: dict[int, ShardLog] = {}
-        self._resumed_at = 0
+        self._released = 0
+        self._failure: Error | None = None
+        """Why nobody knows whether the last catalog was saved."""
         self._read_to: dict[int, int] = {}
         """By shard, the last entry that the last stretch had."""
         self._lock = threading.Lock()
@@ -70,9 +72,8 @@ class MergedLogs:
     def resume(cls, gateway: Gateway, directory: Path) -> None:
         """Go on in a database that is being opened, before its shards are, unless it is a copy. Raises errors.Error."""
         spool = Spool(directory, gateway.catalog.archive.timeline)
-        if spool.is_original and spool.newest is not None:
+        if not spool.is_copy and spool.newest is not None:
             merged = cls(gateway, directory)
-            merged._resumed_at = spool.newest.last
             merged._clock.pass_by(spool.newest.last)
             merged._load_catalogs()
 
@@ -88,7 +89,8 @@ class MergedLogs:
     def restart(self) -> None:
         """The database is open: what was not committed before never will be."""
         with self._lock:
-            self._catalogs.append((self._clock.next_us(), 0, Kind.RESTART, "", ()))
+            time_us = self._clock.next_us()
+            self._catalogs.append((time_us, time_us, Kind.RESTART, "", ()))
 
     def now_us(self) -> int:
         """A time behind that of all records so far."""
@@ -98,9 +100,9 @@ class MergedLogs:
         """The position behind which a timeline begins that is made now."""
         return self._clock.next_us()
 
-    def has_had(self, position: int) -> bool:
-        """Whether a position that an archive had when the database was opened can be of this database."""
-        return position <= self._resumed_at
+    def pass_by(self, time_us: int) -> None:
+        """All records from now on are of later times."""
+        self._clock.pass_by(time_us)
 
     def waiting_bytes(self, _after: int) -> int:
         """Nothing waits for another node."""
@@ -116,7 +118,10 @@ class MergedLogs:
 
     def stretch(self, after: int) -> Stretch:
         """The records behind a position, up to now. Raises errors.Error, also while they are read."""
+        after = max(after, self._released)
         with self._lock:
+            if self._failure is not None:
+                raise OperationalError(self._failure.message, sqlstate="58030", hint=self._failure.hint)
             last = self._clock.next_us()
             catalogs = [one for one in self._catalogs if one[0] > after]
         self._read_to = {}
@@ -125,6 +130,7 @@ class MergedLogs:
 
     def release(self, position: int) -> None:
         """All records of the last stretch, which ended at a position, are kept elsewhere."""
+        self._released = position
         for number, sequence in self._read_to.items():
             self._logs[number].keep_from(sequence + 1)
         with self._lock:
@@ -194,7 +200,8 @@ class MergedLogs:
                 yield
             except BaseException as error:
                 if isinstance(error, Error) and not error.outcome_known:
-                    raise  # None is saved any more; the next opening finds out.
+                    self._failure = error  # None is saved any more; the next opening finds out.
+                    raise
                 with suppress(OSError):
                     self._file(time_us).unlink()
                     sync_directory(self._folder)

@@ -9,6 +9,9 @@ import threading
 import time
 from collections.abc import Callable
 
+CLOCK_LEAD_US = 5_000_000
+"""A log that is further ahead of a machine's clock tells of a clock that is, or was, wrong."""
+
 
 def now_us() -> int:
     """The system's time, in microseconds since 1970."""

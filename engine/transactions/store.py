@@ -93,6 +93,9 @@ class ShardStore:
         self._numbers = itertools.count(1)
         self._copies = 0
         """How many copies are made of the shard's file now."""
+        self._backups = 0
+        self.overrun_backups = 0
+        """How often its file may have changed under a backup."""
         self.memtable = Memtable(instance, number, self._note_applied, has_log=log is not None)
         self.group = GroupCommit(self, instance, gate, applying, crowd)
 
@@ -170,24 +173,34 @@ class ShardStore:
         self.commits += 1
         self.memtable.forget_keys()
 
-    def checkpoint(self) -> bool:
+    def checkpoint(self, *, is_urgent: bool = False) -> bool:
         """Bring what was applied into the shard's file, and take from the log what is not needed any more.
 
         Whether it was done: DuckDB cannot while a reader still sees rows that were changed since. Raises errors.Error;
-        what was committed is in the log all the same.
+        what was committed is in the log all the same. is_urgent: a backup that is copying the file has to begin anew.
         """
         with self.mutex:
-            return self._checkpoint()
+            return self._checkpoint(is_urgent=is_urgent)
 
     @contextmanager
-    def without_checkpoints(self, checkpointed: Callable[[], None] | None = None) -> Iterator[None]:
-        """While the shard's file is copied: commits go on, and the file stays as it is. Raises as `checkpoint`.
+    def backing_up(self, position: Callable[[], int]) -> Iterator[int | None]:
+        """Write a checkpoint, and then only urgent ones. Raises as `checkpoint`.
 
-        checkpointed: asks for one first. If that could be written it is called, before the shard's next commit.
+        Gives what `position` said before the shard's next commit; None if none could be written.
         """
         with self.mutex:
-            if checkpointed is not None and self._checkpoint():
-                checkpointed()
+            found = position() if self._checkpoint() else None
+            self._backups += 1
+        try:
+            yield found
+        finally:
+            with self.mutex:
+                self._backups -= 1
+
+    @contextmanager
+    def without_checkpoints(self) -> Iterator[None]:
+        """While the shard's file is copied: commits go on, and the file stays as it is."""
+        with self.mutex:
             self._copies += 1
         try:
             yield
@@ -195,10 +208,11 @@ class ShardStore:
             with self.mutex:
                 self._copies -= 1
 
-    def _checkpoint(self) -> bool:
+    def _checkpoint(self, *, is_urgent: bool = False) -> bool:
         self.check()
-        if self._copies:
+        if self._copies or (self._backups and not is_urgent):
             return False
+        self.overrun_backups += self._backups
         self.memtable.bring()
         crashpoints.reach("checkpoint-begun")
         connection = self._instance.cursor()

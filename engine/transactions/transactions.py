@@ -26,6 +26,7 @@ from .gate import CommitGate
 from .gathering import Crowd
 from .ids import TransactionIds
 from .locks import Mode, Resource, rows_on
+from .lull import Lull
 from .prepared import PreparedTransactions
 from .snapshots import Snapshots
 from .transaction import State, Transaction
@@ -84,6 +85,7 @@ class Transactions:
     ) -> None:
         self.gate = CommitGate(self.show, self._show_now)
         self.holds = CommitHolds()
+        self.lull: Lull | None = None
         self.locks = Locks(statement)
         self.snapshots = Snapshots()
         self.watches = Watches()
@@ -153,7 +155,7 @@ class Transactions:
         """
         ends_at = time.monotonic() + CHECKPOINT_WAIT_S
         for store in list(self.stores.values()):
-            while not store.checkpoint() and store.log is not None:
+            while not store.checkpoint(is_urgent=True) and store.log is not None:
                 if time.monotonic() > ends_at:
                     raise OperationalError(
                         f"cannot write a checkpoint of {alias(store.number)}: transactions are open that changed "
@@ -176,6 +178,8 @@ class Transactions:
         statement: str = "",
     ) -> Transaction:
         """A new transaction."""
+        if (lull := self.lull) is not None and not read_only:
+            lull.wait()
         transaction = Transaction(
             self._ids.next(), session, isolation, read_only, implicit, statement=statement
         )

@@ -64,3 +64,15 @@ def store_away(path: Path) -> Iterator[None]:
         yield
     finally:
         (path / "away").rename(path / "archive")
+
+
+def files_in(path: Path) -> dict[Path, bytes]:
+    return {file: file.read_bytes() for file in path.rglob("*") if file.is_file()}
+
+
+def roll_back(path: Path, files: dict[Path, bytes]) -> None:
+    """As a file system goes back to a snapshot: the directories stay what they are."""
+    for file in files_in(path):
+        file.unlink()
+    for file, content in files.items():
+        file.write_bytes(content)

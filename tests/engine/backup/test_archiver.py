@@ -10,12 +10,20 @@ import pytest
 
 from duckraft.engine.archive.spool import Spool
 from duckraft.engine.archive.timeline import timelines
-from duckraft.engine.backup import archiver, base_backups
+from duckraft.engine.backup import archiver, base_backups, shipping
 from duckraft.engine.backup.restoring import Target
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage.log_clock import now_us
-from tests.engine.backup.archived import archiver_of, open_archived, restored, rows, store_away
+from tests.engine.backup.archived import (
+    archiver_of,
+    files_in,
+    open_archived,
+    restored,
+    roll_back,
+    rows,
+    store_away,
+)
 from tests.engine.replication.in_process import wait_for
 
 TABLE = "CREATE TABLE t (k BIGINT) SHARD BY HASH (k)"
@@ -80,16 +88,14 @@ def test_a_copy_of_the_directory_does_not_write_into_the_archive_until_it_is_tol
 def test_a_database_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path) -> None:
     open_archived(tmp_path, TABLE).close()
     path = tmp_path / "database"
-    snapshot = {file: file.read_bytes() for file in path.rglob("*") if file.is_file()}
+    snapshot = files_in(path)
     with Database.open(path, threads=1) as database:
         database.session().execute("INSERT INTO t VALUES (1)")
         lost_us = now_us()
-    for file in [one for one in path.rglob("*") if one.is_file()]:
-        file.unlink()
-    for file, content in snapshot.items():  # As a file system rolls back: the directories stay what they are.
-        file.write_bytes(content)
-    with Database.open(path, threads=1) as database:
+    roll_back(path, snapshot)
+    with store_away(tmp_path), Database.open(path, threads=1) as database:
         database.session().execute("INSERT INTO t VALUES (2)")
+    with Database.open(path, threads=1) as database:
         it = archiver_of(database)
         wait_for(lambda: len(found := timelines(it.timeline().objects)) == 2 and found[1].base_ids())
     assert (keys(tmp_path, Target(lost_us)), keys(tmp_path)) == ([1], [2])
@@ -139,3 +145,37 @@ def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
         session.execute("COMMIT")
         wait_for(lambda: it.status().backup_us and not it.status().error)
     assert len(keys(tmp_path)) == 100_000
+
+
+def test_a_load_that_goes_on_while_the_archive_is_set_again_comes_back_whole(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(base_backups, "PATIENCE_S", 0.1)
+    with open_archived(tmp_path, TABLE, shards=1) as database:
+        session, it = database.session(), archiver_of(database)
+        session.execute("BEGIN")
+        session.execute("INSERT INTO t SELECT hash(range) // 2 FROM range(100000)")
+        it.configure(location=str(tmp_path / "archive"))
+        session.execute("INSERT INTO t VALUES (1)")
+        session.execute("COMMIT")
+        wait_for(lambda: it.status().backup_us)
+    assert len(keys(tmp_path)) == 100_001
+
+
+def test_an_archive_that_was_emptied_is_filled_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with open_archived(tmp_path, TABLE, "INSERT INTO t VALUES (1)") as database:
+        timeline = archiver_of(database).timeline()
+        (tmp_path / "archive" / timeline.name).rename(tmp_path / "taken")
+        monkeypatch.setattr(shipping, "IDLE_S", 0.1)
+        wait_for(timeline.base_ids)
+    assert keys(tmp_path) == [1]
+
+
+def test_a_clock_that_was_ahead_is_told_of_and_no_time_is_taken_for_another(tmp_path: Path) -> None:
+    with open_archived(tmp_path, TABLE) as database:
+        database.gateway.merged_logs.pass_by(now_us() + 3_600_000_000)
+        database.session().execute("INSERT INTO t VALUES (1)")
+        wait_for(lambda: "ahead of this machine's clock" in archiver_of(database).status().error)
+    with pytest.raises(Error, match="which is yet to come"):
+        keys(tmp_path, Target(now_us()))
+    assert keys(tmp_path) == [1]

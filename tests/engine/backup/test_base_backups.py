@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import threading
 from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup import base_backups
 from duckraft.engine.errors import Error
 from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
@@ -32,3 +34,51 @@ def test_a_piece_that_is_whole_and_another_one_is_refused(tmp_path: Path) -> Non
     timeline.objects.put(piece.key, bytes(piece.size_bytes))
     with pytest.raises(Error, match="is not what the backup has put there"), restored(tmp_path):
         pass
+
+
+def test_one_is_taken_of_a_shard_on_which_some_transaction_is_always_open(tmp_path: Path) -> None:
+    table = "CREATE TABLE t (k INTEGER PRIMARY KEY, v INTEGER) SHARD BY HASH (k)"
+    with open_archived(tmp_path, table, "INSERT INTO t VALUES (0, 0), (1, 0)", shards=1) as database:
+        turns, done = [threading.Event(), threading.Event()], threading.Event()
+
+        def write(key: int) -> None:
+            """It commits when the other has written, unless that is kept from beginning."""
+            session = database.session()
+            while not done.is_set():
+                session.execute("BEGIN")
+                session.execute(f"UPDATE t SET v = v + 1 WHERE k = {key}")
+                turns[key].clear()
+                turns[1 - key].set()
+                while not (turns[key].wait(0.01) or done.is_set() or database.gateway.transactions.lull):
+                    pass
+                session.execute("COMMIT")
+
+        writers = [threading.Thread(target=write, args=(key,)) for key in (0, 1)]
+        for writer in writers:
+            writer.start()
+        try:
+            turns[0].wait()
+            archiver_of(database).back_up()
+        finally:
+            done.set()
+            for writer in writers:
+                writer.join()
+        expected = rows(database.session(), "FROM t ORDER BY k")
+    with restored(tmp_path) as session:
+        assert rows(session, "FROM t ORDER BY k") == expected
+
+
+def test_a_slow_store_keeps_no_definition_waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with open_archived(tmp_path, "CREATE TABLE t (k INTEGER)", "CREATE MACRO m() AS 1", shards=1) as database:
+        session, put, once = database.session(), Objects.put, threading.Lock()
+
+        def slowly(objects: Objects, key: str, data: bytes) -> None:
+            if once.acquire(blocking=False):
+                session.execute("INSERT INTO t SELECT m()")
+                session.execute("DROP MACRO m")
+            put(objects, key, data)
+
+        monkeypatch.setattr(Objects, "put", slowly)
+        archiver_of(database).back_up(is_whole=True)
+    with restored(tmp_path) as session:
+        assert rows(session, "FROM t") == [(1,)]

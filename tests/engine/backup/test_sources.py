@@ -7,13 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.timeline import timelines
 from duckraft.engine.backup import shipping
 from duckraft.engine.backup.restoring import Target
 from duckraft.engine.errors import Error
 from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import journal, replica
 from duckraft.engine.storage.log_clock import now_us
-from tests.engine.backup.archived import archiver_of, restored, rows, store_away
+from tests.engine.backup.archived import archiver_of, files_in, restored, roll_back, rows, store_away
 from tests.engine.replication.in_process import Members, wait_for
 
 _LOAD = "INSERT INTO t SELECT hash(range) // 2 FROM range(200000)"
@@ -68,10 +69,34 @@ def test_only_the_primary_keeps_the_archive_and_all_know_how_it_is(members: Memb
         other.back_up()
 
 
-def test_when_all_nodes_stop_the_archive_has_the_last_commit(
-    members: Members, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_when_all_nodes_stop_the_archive_has_the_last_commit(members: Members, tmp_path: Path) -> None:
     members.primary().run("INSERT INTO t VALUES (1)")
     for number in list(members.running):
         members.stop(number)
     assert count(tmp_path, Target()) == 1
+
+
+def test_a_copy_of_a_cluster_does_not_write_into_the_archive(tmp_path: Path) -> None:
+    with Members(tmp_path, count=1) as members:
+        archiver_of(members.primary().database).configure(location=str(tmp_path / "archive"))
+        members.crash(1)  # It goes on with a copy of its files.
+        assert "is a copy" in archiver_of(members.primary().database).status().error
+
+
+def test_a_cluster_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path) -> None:
+    with Members(tmp_path, count=1) as members:
+        members.primary().run("CREATE TABLE t (k BIGINT)")
+        archiver_of(members.primary().database).configure(location=str(tmp_path / "archive"))
+        members.stop(1)
+        snapshot = files_in(tmp_path / "n1")
+        members.start(1)
+        members.primary().run("INSERT INTO t VALUES (1), (2), (3), (4), (5)")
+        members.stop(1)
+        roll_back(tmp_path / "n1", snapshot)
+        with store_away(tmp_path):  # Until its log is as long as the archive's.
+            members.start(1)
+            for key in range(3):
+                members.primary().run(f"INSERT INTO t VALUES ({key})")
+        objects = archiver_of(members.primary().database).timeline().objects
+        wait_for(lambda: len(found := timelines(objects)) == 2 and found[1].base_ids())
+    assert count(tmp_path, Target()) == 3
