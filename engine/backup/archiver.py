@@ -38,7 +38,7 @@ from .base_backups import Backup
 from .companions import Companions
 from .shipping import Shipper
 from .sources import JournalSource, Source
-from .troubles import Troubles
+from .troubles import Troubles, log
 
 LOOK_S = 2.0
 CLOSE_S = 5.0
@@ -148,6 +148,7 @@ class Archiver:
                     self._begin(settings)
             except Error as error:
                 self._failure = error.message
+                log.warning("nothing is archived: %s", error.message)
 
     def timeline(self) -> Timeline:
         """That to which the database writes. Raises errors.Error."""
