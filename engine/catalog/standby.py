@@ -40,3 +40,12 @@ def takes_no_changes() -> OperationalError:
         sqlstate="25006",
         hint="Make the change at the source, which SHOW STANDBY tells. PROMOTE has this database take its place.",
     )
+
+
+def no_standby() -> OperationalError:
+    """The error for whoever takes another database for one."""
+    return OperationalError(
+        "the database is not a standby",
+        sqlstate="55000",
+        hint="It takes changes already. A standby is made by duckraft restore --follow.",
+    )

@@ -110,10 +110,10 @@ def joined(operations: Iterable[Operation]) -> Iterator[Operation]:
     Measured: 5000 inserts of one row take 3.4 s one by one, and 0.2 s so.
     """
     for head, group in groupby(operations, key=lambda one: (one.sql[: one.head], one.settings)):
-        members = list(group)
         if not head[0]:
-            yield from members
+            yield from group  # One at a time: the parts of a load may not fit into memory together.
             continue
+        members = list(group)
         for start in range(0, len(members), MOST_JOINED):
             yield _join(members[start : start + MOST_JOINED])
 

@@ -38,6 +38,9 @@ NAMES: Mapping[str, str] = {
     "checkpoint-begun": "a shard is about to write a checkpoint",
     "checkpoint-written": "a shard's file has everything applied so far; its log is as long as before",
     "log-truncated": "segments that the checkpoint made superfluous are gone",
+    "standby-saved": "a standby has saved a catalog of its source; it is not in force, nor is a pending change made",
+    "standby-defined": "a standby's shards have made a pending change; its catalog says that they may not have",
+    "standby-promoted": "the catalog is a standby's no longer; what the source had half done is as it was",
     "recovery-replayed": "a shard has replayed its log; transactions in doubt are not resolved",
     "recovery-resolved": "every transaction in doubt is resolved; the database is not open yet",
 }

@@ -17,6 +17,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import LockTimeoutError
 from duckraft.engine.storage.log import EntryKind, ShardLog
 from duckraft.engine.testing import crashpoints
+from tests.engine.backup.standby import pair
 from tests.engine.running.defining.transactional.migration import DEADLY
 from tests.engine.transactions import crash_child
 from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, change, has_entries
@@ -24,7 +25,9 @@ from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, change,
 NTH = {"prepare-appended": 4, "abort-begun": 2, "checkpoint-begun": 6, "log-truncated": 6}
 """Which time a crash point is deadly, where it is not the third."""
 
-IN_TRANSACTIONS = [name for name in crashpoints.NAMES if not name.startswith(("recovery", "definitions"))]
+IN_TRANSACTIONS = [
+    name for name in crashpoints.NAMES if not name.startswith(("recovery", "definitions", "standby"))
+]
 
 CRASHES = [
     *[(f"{name}:{NTH.get(name, 3)}", "recovery-replayed:3") for name in IN_TRANSACTIONS],
@@ -173,7 +176,7 @@ def test_a_prepared_transaction_outlives_a_kill_with_its_locks_until_it_is_ended
 
 def test_every_crash_point_is_deadly_in_some_test() -> None:
     deadly = {armed.partition(":")[0] for kills in CRASHES for armed in kills}
-    assert deadly | set(DEADLY) == set(crashpoints.NAMES)
+    assert deadly | {*DEADLY, *pair.DEADLY} == set(crashpoints.NAMES)
 
 
 def test_the_work_of_the_child_writes_entries_of_all_kinds(directory: Path) -> None:

@@ -1,0 +1,319 @@
+"""The changes of a source become the standby's own commits and catalogs: its logs and replicas need nothing new.
+
+Each commit renews the place in the reference shard (`shards/followed.py`), each catalog has its own; the standby is at
+the later of the two. A catalog with a pending change is held until the commit that makes it has come, and both are
+then made as any change of several shards is. Until then the place from which to read anew stays before that catalog.
+
+Promises: whenever it is stopped, by a crash or a failover too, the next `Applier` goes on without doing anything twice
+or leaving anything out. Readers see whole transactions, and none without those before it.
+Leaves to others: reading the archive, and trying again (`standby.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import astuple, replace
+from itertools import groupby
+
+from ...archive.changes import CatalogChange, Change, Commit
+from ...catalog.model import REFERENCE_SHARD, Catalog, PendingChange
+from ...catalog.standby import Place, Source
+from ...catalog.store import decode, encode
+from ...errors import Error, LockTimeoutError, LogDamagedError, NotSupportedError, SerializationError
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...replication.following import follow
+from ...running.defining.objects import finish_logs
+from ...shards.definitions import last_change
+from ...shards.followed import begin_following, followed, note_followed
+from ...storage.operations import Operation, apply, joined
+from ...testing import crashpoints
+from ...transactions.locks import Mode
+from ...transactions.transaction import Transaction
+from ...transactions.transactions import STANDBY, rows_of
+from ...transactions.writer import LARGE_BYTES, ShardWriter
+
+TOGETHER = 512
+TOGETHER_BYTES = 1 << 20
+"""So many commits, or so much of them, are made one at most."""
+
+_LOCK_S = 1.0
+_DEFINITION = re.compile(r"\s*(?:ALTER|CREATE|DROP|COMMENT)\b", re.IGNORECASE)
+
+
+def place_of(gateway: Gateway, source: Source) -> Place:
+    """How far a standby has come. Raises errors.Error."""
+    return _later(source.place, _place_of_shards(gateway, source))
+
+
+def check_can_follow(catalog: Catalog) -> None:
+    """Raise NotSupportedError for a catalog of the source of whose tables the log does not have all rows."""
+    for one in catalog.grouped.values():
+        raise NotSupportedError(
+            f'a standby cannot follow a database with tables over groups of nodes, such as "{one.table.name}"',
+            hint="Move these tables into the source's home database, and make a new standby behind its next backup.",
+        )
+
+
+class Applier:
+    """Used by one thread, and of no more use once a method has raised errors.Error.
+
+    turn: held while it changes anything. check: raises errors.Error if it is to change nothing more.
+    """
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        source: Source,
+        turn: AbstractContextManager[object],
+        check: Callable[[], None],
+    ) -> None:
+        self._gateway = gateway
+        self._source = source
+        self._turn = turn
+        self._check = check
+        self._of_shards = _place_of_shards(gateway, source)
+        self._held: tuple[Catalog, PendingChange] | None = None
+        self._waiting: list[Commit] = []
+        self._waiting_bytes = 0
+        self._connections = SessionConnections(gateway.instance, gateway.transactions, STANDBY)
+
+    @property
+    def place(self) -> Place:
+        """How far it has come."""
+        return _later(self._source.place, self._of_shards)
+
+    def close(self) -> None:
+        """Give up the connections."""
+        self._connections.close()
+
+    def apply(self, changes: Iterable[Change]) -> None:
+        """Make those that the standby does not have, in their order."""
+        for change in changes:
+            self._check()
+            if isinstance(change, CatalogChange):
+                if change.position > self._source.place.position:
+                    self.finish()
+                    self._take_catalog(change)
+            elif change.position > self.place.position:
+                self._take_commit(change)
+        self.finish()
+
+    def finish(self) -> None:
+        """Make the commits that wait for more to come."""
+        if not self._waiting or self._held is not None:
+            return
+        commits, self._waiting, self._waiting_bytes = self._waiting, [], 0
+        self._commit(commits)
+
+    def rest_at(self, place: Place) -> None:
+        """Note that the source has changed nothing up to a place, so that the log before it may expire."""
+        if self._held is None:
+            with self._turn, self._gateway.write_lock:
+                self._put_in_force(self._gateway.catalog, place)
+
+    # Catalogs
+
+    def _take_catalog(self, change: CatalogChange) -> None:
+        catalog = catalog_in(change)
+        check_can_follow(catalog)
+        pending = catalog.pending
+        with self._turn, self._gateway.write_lock:
+            self._check()
+            self._gateway.shard_files.follow(catalog)
+            if pending is not None and self._lacking(pending, {}):
+                self._held = catalog, pending
+            else:
+                self._held = None
+                self.finish()
+                self._put_in_force(catalog, _place_at(change))
+
+    def _put_in_force(self, catalog: Catalog, place: Place) -> None:
+        """The caller has the turn and the write lock."""
+        gateway, before = self._gateway, self._gateway.catalog
+        source = replace(self._source, place=place)
+        after = replace(self._as_own(catalog, source), pending=None)
+        finish_logs(gateway, (one for one in before.definitions if one not in after.definitions))
+        follow(gateway, after, lambda: self._save(after), is_shown=True)
+        self._source = source
+        for sequence in after.sequences:
+            if sequence not in before.sequences:
+                gateway.sequences.pass_block(sequence)
+        if after.access.roles != before.access.roles:
+            gateway.access.share_roles()
+
+    def _as_own(self, catalog: Catalog, source: Source) -> Catalog:
+        own = self._gateway.catalog
+        return replace(
+            catalog, database_id=own.database_id, position=own.position, archive=own.archive, standby=source
+        )
+
+    def _save(self, catalog: Catalog) -> None:
+        self._check_is_ours()
+        self._gateway.catalogs.keep(catalog)
+        crashpoints.reach("standby-saved")
+
+    def _lacking(self, pending: PendingChange, writers: Mapping[int, ShardWriter]) -> list[int]:
+        """The shards that have not made a change, not even by these writers."""
+        with self._gateway.asking(about_rows=False) as connection:
+            return [
+                home
+                for home, _ in pending.statements
+                if last_change(writers[home].connection if home in writers else connection, home)
+                < pending.number
+            ]
+
+    def _check_is_ours(self) -> None:
+        """Raise errors.Error unless all is as this applier has left it: its node may have been a replica meanwhile."""
+        self._check()
+        if self._gateway.catalog.standby != self._source:
+            raise SerializationError("another node has followed the source meanwhile")
+
+    # Commits
+
+    def _take_commit(self, commit: Commit) -> None:
+        if self._held is not None:
+            # A source that has crashed in such a change makes it shard by shard: these commits wait for each other.
+            self._waiting.append(commit)
+            if self._commit_held(*self._held):
+                self._waiting = []
+            return
+        # DuckDB cannot do all in one transaction that it did in several, such as index rows that have just changed.
+        is_alone = commit.size_bytes > TOGETHER_BYTES or _defines(commit)
+        if is_alone:
+            self.finish()
+        self._waiting.append(commit)
+        self._waiting_bytes += commit.size_bytes
+        if is_alone or len(self._waiting) >= TOGETHER or self._waiting_bytes >= TOGETHER_BYTES:
+            self.finish()
+
+    def _commit(self, commits: Sequence[Commit]) -> None:
+        place, is_run = _place_at(commits[-1]), False
+        try:
+            with self._turn, self._changing() as transaction:
+                self._run(transaction, commits, place)
+                is_run = True
+        except Error as error:
+            if is_run or len(commits) == 1 or error.retryable:
+                raise
+            self._connections.close()  # They may have the settings of the operation that has failed.
+            self._connections = SessionConnections(
+                self._gateway.instance, self._gateway.transactions, STANDBY
+            )
+            for commit in commits:
+                self._commit([commit])
+        else:
+            self._of_shards = place
+
+    def _commit_held(self, catalog: Catalog, pending: PendingChange) -> bool:
+        """Make the commits that wait, unless only some shards would have the pending change then; whether it has."""
+        gateway, last = self._gateway, _place_at(self._waiting[-1])
+        place = replace(last, resume=self.place.resume)
+        with self._turn, gateway.write_lock:
+            try:
+                with self._changing() as transaction:
+                    self._run(transaction, self._waiting, place)
+                    lacking = self._lacking(pending, transaction.writers)
+                    if not lacking:
+                        way_back = encode(gateway.catalog).decode()
+                        self._save(self._as_own(catalog, replace(self._source, way_back=way_back)))
+                    elif len(lacking) < len(pending.statements):
+                        raise _HalfMadeError
+            except _HalfMadeError:
+                return False
+            self._of_shards = place
+            if not lacking:
+                crashpoints.reach("standby-defined")
+                self._held = None
+                self._put_in_force(catalog, last)
+        return True
+
+    def _changing(self) -> AbstractContextManager[Transaction]:
+        transactions = self._connections.transactions
+        if self._of_shards is None:
+            with transactions.atomic([REFERENCE_SHARD]) as writers:
+                begin_following(writers[REFERENCE_SHARD], self._source.timeline)
+                self._check_is_ours()
+            self._of_shards = Place()
+        return transactions.changing(f"following {self._source.location}")
+
+    def _run(self, transaction: Transaction, commits: Sequence[Commit], place: Place) -> None:
+        """Do what commits have done, in an open transaction."""
+        own = self._connections.transactions
+        numbers = {number for commit in commits for number in commit.shards}
+        self._lock_rows(transaction, numbers)
+        with own.atomic(sorted({REFERENCE_SHARD, *numbers})) as writers:
+            note_followed(writers[REFERENCE_SHARD], self._source.timeline, self._of_shards or Place(), place)
+            operations: Iterable[tuple[int, Operation]] = (
+                one for commit in commits for one in commit.operations()
+            )
+            if len(commits) > 1:
+                operations = sorted(operations, key=lambda one: one[0])  # So that more inserts become one.
+            for number, some in groupby(operations, key=lambda one: one[0]):
+                self._repeat(writers[number], (operation for _, operation in some))
+        self._check_is_ours()
+
+    def _repeat(self, writer: ShardWriter, operations: Iterable[Operation]) -> None:
+        settings, size_bytes = self._connections.transactions.deviating(), 0
+        for operation in joined(operations):
+            self._check()
+            apply(writer.connection, operation, settings)
+            writer.record(replace(operation, head=0))  # It is joined enough.
+            size_bytes += _size_bytes(operation)
+            if size_bytes >= LARGE_BYTES:
+                writer.log_pending()
+                size_bytes = 0
+
+    def _lock_rows(self, transaction: Transaction, numbers: set[int]) -> None:
+        """Wait for SERIALIZABLE readers of these shards. The log does not tell which tables a commit changes."""
+        locks = self._gateway.transactions.locks
+        for table in self._gateway.catalog.ready_tables():
+            try:
+                for number in numbers.intersection(table.placements):
+                    locks.acquire(transaction.id, rows_of(table, number), Mode.EXCLUSIVE, timeout_s=_LOCK_S)
+            except LockTimeoutError:
+                raise LockTimeoutError(
+                    f'a transaction keeps the rows of "{table.name}" as they are',
+                    hint="The standby goes on when it has ended. SHOW LOCKS tells which it is.",
+                ) from None
+
+
+class _HalfMadeError(Exception):
+    """Rolls back what has brought a pending change to some of its shards."""
+
+
+def _place_of_shards(gateway: Gateway, source: Source) -> Place | None:
+    with gateway.asking(about_rows=False) as connection:
+        return followed(connection, source.timeline)
+
+
+def _later(place: Place, other: Place | None) -> Place:
+    return place if other is None else Place(*map(max, astuple(place), astuple(other)))
+
+
+def _place_at(change: Change) -> Place:
+    return Place(change.position, change.resume, change.time_us)
+
+
+def _defines(commit: Commit) -> bool:
+    return any(_DEFINITION.match(operation.sql) for _, operation in commit.operations())
+
+
+def _size_bytes(operation: Operation) -> int:
+    """About how much memory it takes besides its rows, which a writer counts itself."""
+    given = operation.parameters or ()
+    values = given.values() if isinstance(given, Mapping) else given
+    return len(operation.sql) + sum(len(one) if isinstance(one, str | bytes) else 8 for one in values)
+
+
+def catalog_in(change: CatalogChange) -> Catalog:
+    """The source's. Raises LogDamagedError."""
+    try:
+        return decode(change.data)
+    except ValueError as error:
+        raise LogDamagedError(
+            f"the catalog at position {change.position} of the source's log cannot be read: {error}",
+            hint="A later version of duckraft may have written it. Upgrade a standby before its source.",
+        ) from None

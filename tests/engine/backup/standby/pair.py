@@ -1,0 +1,82 @@
+"""A source with an archive, its standby, and what tests ask of both."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from duckraft.engine.backup.archiver import Archiver
+from duckraft.engine.backup.standby.making import make_standby
+from duckraft.engine.catalog.archiving import ArchiveSettings
+from duckraft.engine.database import Database
+from duckraft.engine.gateway.checksums import Moment
+from duckraft.engine.gateway.standby import StandbyStatus
+from duckraft.engine.types import Row
+
+PATIENCE_S = 60.0
+DEADLY = SAVED, DEFINED, PROMOTED = "standby-saved", "standby-defined", "standby-promoted"
+"""The crash points of a standby."""
+
+
+class Pair:
+    """The standby is there from `follow` on."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.archive = folder / "archive"
+        self.path = folder / "standby"
+        self.source = Database.open(folder / "source", shards=2, threads=1)
+        self._standby: Database | None = None
+
+    @property
+    def archiver(self) -> Archiver:
+        return self.source.gateway.shared(Archiver)
+
+    @property
+    def standby(self) -> Database:
+        """It is opened if it is not."""
+        if self._standby is None or self._standby.closed:
+            self._standby = Database.open(self.path, threads=1)
+        return self._standby
+
+    def follow(self, *statements: str) -> None:
+        """Run statements at the source, back it up, and make the standby."""
+        run(self.source, *statements)
+        self.archiver.configure(location=str(self.archive))
+        make_standby(str(self.archive), self.path, threads=1)
+
+    def change(self, *statements: str) -> None:
+        """Run statements at the source, and wait until the standby has all."""
+        run(self.source, *statements)
+        until_us = self.archiver.flush().until_us
+        self.wait_for(lambda status: status.as_of_us >= until_us)
+
+    def wait_for(self, condition: Callable[[StandbyStatus], object]) -> StandbyStatus:
+        ends_at = time.monotonic() + PATIENCE_S
+        control = self.standby.gateway.standby
+        assert control is not None
+        while (status := control.status()) is None or not condition(status):
+            assert time.monotonic() < ends_at, status
+            time.sleep(0.01)
+        return status
+
+    def close(self) -> None:
+        for database in (self._standby, self.source):
+            if database is not None:
+                database.close()
+
+
+def run(database: Database, *statements: str) -> list[Row]:
+    """The rows of the last one, all run in one session."""
+    with database.session() as session:
+        found = [session.execute(sql).fetchall() for sql in statements]
+    return found[-1] if found else []
+
+
+def contents(database: Database) -> tuple[object, ...]:
+    """The checksums of its rows, and its catalog but for what a standby has of its own."""
+    with database.gateway.write_lock, Moment(database.gateway) as moment:
+        own = {"database_id": "", "position": 0, "archive": ArchiveSettings(), "standby": None}
+        return moment.checksums(), replace(database.catalog, **own)
