@@ -5,6 +5,7 @@ Leaves to others: keeping them (`catalog/archiving.py`), the statements that cha
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 
 from ..catalog.archiving import ArchiveSettings
@@ -23,6 +24,11 @@ class ArchiveSetting:
     takes: str
     meaning: str
 
+    @property
+    def names_file(self) -> bool:
+        """Whether its value is a place outside of the database."""
+        return not self.field.endswith("_s")
+
     def text(self, settings: ArchiveSettings) -> str:
         """Its value, as SHOW gives it."""
         value = getattr(settings, self.field)
@@ -31,8 +37,12 @@ class ArchiveSetting:
     def value(self, text: str | None) -> str | float:
         """What a text means for its field; None means the default. Raises ProgrammingError (22023)."""
         default: str | float = getattr(ArchiveSettings(), self.field)
-        if text is None or isinstance(default, str):
-            return default if text is None else text
+        if text is None:
+            return default
+        if self.field == "key_file" and text:  # The next process may begin in another directory.
+            return os.path.abspath(os.path.expanduser(text))  # noqa: PTH100, PTH111  (Path raises for "~nobody-here")
+        if self.names_file:
+            return text
         from ..sql.moments import span_us  # Late: it loads the time zones.
 
         span_s = (span_us(text) or 0) / 1e6

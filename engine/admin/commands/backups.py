@@ -15,6 +15,7 @@ from ...gateway.backups import Backups
 from ...results.result import Result
 from ...sql.lexer import significant
 from ...sql.moments import moment_us
+from ...storage import duck
 from ...system_tables.backups import BACKUPS
 from ...types import Column
 from ..command import Call, Command, rows_result
@@ -64,11 +65,22 @@ def _configure(setting: ArchiveSetting, call: Call) -> Result:
             "a database in memory has no archive", hint="Open it in a directory, or use EXPORT DATABASE."
         )
     backups = _backups(call, f"{verb} GLOBAL {setting.name}")
+    if given and setting.names_file and not _may_use_files(call):
+        raise ProgrammingError(
+            f'"{setting.name}" cannot be set: enable_external_access is false', sqlstate="42501"
+        )
     backups.configure(**{setting.field: setting.value(given)})
     if call.gateway.catalog.archive.location and (error := backups.status().error):
         hint = "It is tried again and again; SHOW ARCHIVE tells how that goes."
         call.tell([Notice(f"the archive cannot be written: {error}", "01000", hint=hint, severity="WARNING")])
     return Result((), verb)
+
+
+def _may_use_files(call: Call) -> bool:
+    with call.gateway.asking(about_rows=False) as connection:
+        return bool(
+            duck.rows(connection, "SELECT system.main.current_setting('enable_external_access')")[0][0]
+        )
 
 
 def _back_up(call: Call) -> Result:

@@ -54,6 +54,15 @@ def test_settings_are_read_like_others_also_after_a_restart(tmp_path: Path) -> N
         assert (database.backups.status(), database.backups.backups()) == (None, [])
 
 
+def test_a_key_file_is_kept_by_its_whole_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "key").write_text("k" * 32)
+    with Database.open("data") as database:
+        database.backups.configure("archive", key_file="key", retention=timedelta(days=30))
+        settings = database.catalog.archive
+        assert (settings.key_file, settings.retention_s) == (str(tmp_path / "key"), 30 * 86_400)
+
+
 def test_what_cannot_be_is_refused(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         before = db.database.catalog.archive
@@ -70,6 +79,9 @@ def test_what_cannot_be_is_refused(tmp_path: Path) -> None:
             db.run("BEGIN")
             assert error_of(db.session, sql).sqlstate == "25001"
             db.run("ROLLBACK")
+        db.run("CREATE TABLE v AS SELECT [1] AS k", "SET GLOBAL enable_external_access = false")
+        assert error_of(db.session, f"SET GLOBAL archive = '{tmp_path}/other'").sqlstate == "42501"
+        assert db.run("RESTORE TABLE v AS OF 'now' AS w", "FROM w") == [([1],)]
         db.run("SET default_transaction_read_only = on")
         assert error_of(db.session, "RESTORE TABLE t AS OF 'now'").sqlstate == "25006"
         assert db.database.catalog.archive == before
