@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections import OrderedDict
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
@@ -60,6 +60,10 @@ class ChecksumRuns:
                 hint="The replica may be far behind, as SHOW REPLICAS tells, or the database needs more time.",
                 retryable=True,
             ) from None
+
+    def has_ended(self, run: str, wait_s: float) -> bool:
+        """Whether a run has its result, or has failed, within so long."""
+        return bool(wait([self._result(run)], wait_s).done)
 
     def close(self) -> None:
         """End what runs. To be called before the database is closed, when nothing begins any more."""

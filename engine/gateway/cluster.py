@@ -313,6 +313,10 @@ class Cluster(Protocol):
         """Those of the replica of each member that is there, by name, all as of the same position."""
         ...
 
+    def own_checksums(self) -> ReplicaChecksums:
+        """On the primary: its own, whatever replicas do. Raises errors.Error, also when its statement must stop."""
+        ...
+
     def repair(self, node: str, timeout_s: float) -> None:
         """Have a node throw its replica away and take a copy of the primary's; return when it follows again.
 
