@@ -368,6 +368,14 @@ class NodeCluster:
             found.append(ReplicaChecksums(member.name, at, parts))
         return sorted(found, key=lambda one: one.node)
 
+    def own_checksums(self) -> ReplicaChecksums:
+        """Those of this node, which is the primary."""
+        run, runs = secrets.token_hex(8), self._replica.checksums
+        self._replica.journal.append(Record(Kind.MARK, run))
+        while not runs.has_ended(run, 0.05) and self.is_primary:
+            interruption.check()
+        return ReplicaChecksums(self.node, *runs.result(run, 0))
+
     def repair(self, node: str, timeout_s: float) -> None:
         """Have a node take a copy of the primary's files; return when it follows again."""
         member = self._member(node)
