@@ -24,7 +24,7 @@ from ..archive.retention import expire
 from ..archive.spool import Spool, remove_spools
 from ..archive.timeline import BaseBackup, Segment, Timeline, new_name
 from ..catalog.archiving import ArchiveSettings
-from ..errors import Error, NotSupportedError, OperationalError, invariant
+from ..errors import Error, InterfaceError, NotSupportedError, OperationalError, invariant
 from ..forking import stays_here
 from ..gateway.gateway import Gateway
 from ..gateway.merged_logs import MergedLogs
@@ -43,6 +43,8 @@ from .troubles import Troubles, log
 LOOK_S = 2.0
 CLOSE_S = 5.0
 """For how long a database that is closed waits for the store."""
+_GIVING_UP_S = 1.0
+"""And for a base backup to notice. One that hangs at the store touches the database no more."""
 _PAUSE_MAX_S = 300.0
 """Between two tries of a base backup: each writes checkpoints."""
 _EXPIRY_S = 3600.0
@@ -99,6 +101,7 @@ class Archiver:
         self._failure = ""
         """Why there is no run, though there is an archive."""
         self._is_closed = False
+        self._keeper: threading.Thread | None = None
         self._lock = threading.RLock()
         self._backing_up = CancellableLock()
         self._at_exit: Callable[[], None] = lambda: self.close()  # A forked child finds another method.
@@ -163,6 +166,10 @@ class Archiver:
 
     def back_up(self, *, is_whole: bool = False) -> BaseBackup:
         """On the primary: take a base backup. is_whole: of new pieces only. Raises errors.Error."""
+        run = self._sending()
+        with suppress(Error):  # The backup tells of it.
+            run.shipper.flush(CLOSE_S)
+        self._leave_foreign(run)
         with self._backing_up:
             base = self._back_up(self._sending(), is_whole=is_whole)
         self._gateway.shared(Companions).back_up(is_whole=is_whole)
@@ -203,6 +210,8 @@ class Archiver:
         with self._lock:
             self._is_closed = True
             self._end(CLOSE_S)
+        if self._keeper is not None:
+            self._keeper.join(_GIVING_UP_S)
 
     def _directory(self) -> Path:
         if self._gateway.directory is None:
@@ -222,6 +231,8 @@ class Archiver:
             gateway.catalogs.publish(replace(gateway.catalog, archive=settings))
             return
         with self._lock:
+            if self._is_closed:
+                raise InterfaceError("the database is closed")
             had_run = self._run is not None
             self._end(0)  # First: what it released from now on would be missing in the new timeline.
         source = self._source() or MergedLogs.begin(gateway, directory)
@@ -248,7 +259,7 @@ class Archiver:
         shipper = Shipper(source, spool, timeline, troubles)
         self._run = _Run(settings.timeline, timeline, source, shipper, troubles, threading.Event())
         atexit.register(self._at_exit)
-        start_thread(self._keep, self._run, name="duckraft-archive", daemon=True)
+        self._keeper = start_thread(self._keep, self._run, name="duckraft-archive", daemon=True)
 
     def _end(self, timeout_s: float) -> None:
         run, self._run = self._run, None
@@ -289,9 +300,14 @@ class Archiver:
                     expire(run.timeline(), retention_s, now_us())
                     expired = state
 
-    def _check_history(self, run: _Run) -> None:
+    def _leave_foreign(self, run: _Run) -> None:
         if run.shipper.is_foreign and run.source.sends:
-            self.configure(location=self._gateway.catalog.archive.location)
+            with self._backing_up:
+                if not run.ended.is_set():
+                    self.configure(location=self._gateway.catalog.archive.location)
+
+    def _check_history(self, run: _Run) -> None:
+        self._leave_foreign(run)
         if (lead_us := run.source.now_us() - now_us()) > CLOCK_LEAD_US:
             raise OperationalError(
                 f"commits are dated {lead_us // 1_000_000} s ahead of this machine's clock, as one is or was wrong: "

@@ -25,7 +25,7 @@ from ..storage.log_clock import now_us
 from ..threads import start_thread
 from .forks import differs, last_marks, spooled
 from .sources import Source
-from .troubles import Troubles
+from .troubles import Troubles, log
 
 INTERVAL_S = 1.0
 """Between two segments. With the time that the store takes, it is what is lost when all nodes are."""
@@ -36,6 +36,7 @@ PATIENCE_S, PATIENCE_BYTES = 10.0, 128 << 20
 """For how long, and for how much, another node waits for the primary to send."""
 _LOOK_S = 2.0
 _WAIT_S = 0.05
+_FOREIGN = "the database has gone back behind the end of its archive, which needs a new timeline"
 
 
 class Shipper:
@@ -95,6 +96,8 @@ class Shipper:
                 self._more.set()
                 self._arrived.wait(_WAIT_S)
             interruption.check()
+            if self.is_foreign:
+                raise OperationalError(_FOREIGN, sqlstate="55000", hint="BACKUP begins it at once.")
             self._troubles.raise_after("send", failures + 1)  # One may have begun before.
             if time.monotonic() > ends_at or self._closed.is_set() or not self._source.sends:
                 raise OperationalError(
@@ -171,6 +174,9 @@ class Shipper:
     def _keep(self, segment: Segment, data: bytes) -> None:
         while self.spool.is_too_large and (waiting := self.spool.waiting):
             self.spool.remove(waiting[0])
+            log.warning(
+                "the disk has no room for the log up to position %d: the archive gets a gap", waiting[0].last
+            )
         self.spool.add(segment, pack(data))
         self._cut, self._cut_s = segment, time.monotonic()
         self._more.set()
@@ -188,8 +194,9 @@ class Shipper:
         timeline, sends = self._timeline(), self._source.sends
         if self.is_foreign:
             return
-        is_known = sends and self._has_office and time.monotonic() - self._looked_s < IDLE_S
-        if self.coverage is None or not is_known:
+        # A store may charge for each question.
+        pause_s = IDLE_S if sends else PATIENCE_S if self._behind_s is None and self.base is not None else 0
+        if self.coverage is None or sends != self._has_office or time.monotonic() - self._looked_s >= pause_s:
             self._look(timeline, sends=sends)
         for segment in self.spool.waiting:
             coverage = self.coverage
@@ -245,6 +252,8 @@ class Shipper:
             self.is_foreign = (is_behind and rest.until_us > 0) or any(
                 differs(theirs, one) for one in chain(spooled(self.spool, theirs), [rest])
             )
+        if self.is_foreign:
+            log.warning(_FOREIGN)
         return not is_behind and not self.is_foreign
 
     def _learn(self, coverage: Coverage) -> None:
