@@ -55,13 +55,14 @@ class Database:
         gateway.open_alerts_session = self._alerts_session
         gateway.open_session = self._session_beside
         gateway.open_backups = lambda: self._backup_service
-        if gateway.catalog.alerts.defined and gateway.transactions.cluster_log is None:
-            gateway.alerts.start()  # A node begins when it serves.
         gateway.catalogs.on_archive = self._follow_archive
         if gateway.catalog.archive.location:
             self._follow_archive()
-        if gateway.transactions.cluster_log is None:
-            self.resume_tasks()
+        self._resume()
+        if gateway.catalog.standby is not None:
+            from .backup.standby.standby import Standby  # Late: few databases are one.
+
+            gateway.standby = Standby(gateway, self._resume)
 
     @classmethod
     def open(
@@ -133,6 +134,13 @@ class Database:
             self._sessions = [known for known in self._sessions if not known.closed]
             self._sessions.append(session)
             return session
+
+    def _resume(self) -> None:
+        """Go on with what the catalog has an embedded database do by itself. A node begins when it serves."""
+        if self.gateway.transactions.cluster_log is None:
+            if self.catalog.alerts.defined:
+                self.gateway.alerts.start()
+            self.resume_tasks()
 
     def resume_tasks(self) -> None:
         """Go on with those that move rows, if there are some and this is the primary. Raises errors.Error."""
@@ -231,6 +239,8 @@ class Database:
 
     def close(self) -> None:
         """Close the sessions, write everything to the shard files, give the directory up. Closing twice is fine."""
+        if self.gateway.standby is not None:
+            self.gateway.standby.close()
         self.gateway.close_alerts()  # Before the lock is taken: it may be opening a session.
         self.gateway.close_tasks()
         if self._main is not None:
