@@ -25,6 +25,7 @@ _OF_ROWS = words(
     """
     select from values with insert update delete merge table truncate execute deallocate declare fetch close move
     begin start commit end rollback abort savepoint release hold show describe summarize checkpoint analyze vacuum use
+    subscribe
     """
 )
 """First words of statements that are shown whole, as long as there is no sign of a secret."""
