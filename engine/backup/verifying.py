@@ -25,7 +25,6 @@ from .archiver import Archiver
 from .restoring import Target
 from .scratch_database import scratch_place
 
-_CHECKSUMS_S = 24 * 3600.0
 _SHOWN = 20
 
 
@@ -71,7 +70,7 @@ def _running(gateway: Gateway, archiver: Archiver) -> tuple[int, Checksums]:
     """The checksums of the running database, and the position of the log that they are of."""
     cluster = gateway.cluster
     if cluster is not None:
-        own = next(one for one in cluster.checksums(_CHECKSUMS_S) if one.node == cluster.node)
+        own = cluster.own_checksums()
         return own.position, own.checksums
     with gateway.write_lock, archiver.at_rest() as position:
         moment = Moment(gateway)

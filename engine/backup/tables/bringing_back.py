@@ -26,10 +26,11 @@ from ...running.context import Context
 from ...running.defining.constraint_names import some_names
 from ...running.defining.definitions import changing_definitions
 from ...shards.definitions import constraints_of
+from ...sql.lexer import significant
 from ...sql.moments import datetime_of
 from ...sql.statement import Statement
 from ...storage import interruption
-from ...types import Parameters
+from ...types import Parameters, quote_identifier
 from ..lineage import base_for
 from ..restoring import Target
 from ..scratch_database import go_on_unless_cancelled, scratch_place
@@ -102,8 +103,17 @@ def _check_is_free(gateway: Gateway, name: Name, table: Name) -> None:
         raise ProgrammingError(
             f'"{shown(name)}" already exists, and a restore overwrites nothing',
             sqlstate="42P07",
-            hint=f"Give it a name that is free: RESTORE TABLE … AS {table[1]}_before",
+            hint=f"Give it a name that is free: RESTORE TABLE … AS {quote_identifier(f'{table[1]}_before')}",
         )
+    # A view whose table is gone would read this one with its owner's rights, for whoever may read the view.
+    for one in () if folded(name) == folded(table) else gateway.catalog.definitions:
+        named = {(lexeme.string or lexeme.identifier).lower() for lexeme in significant(one.sql)}
+        if one.kind not in ("SCHEMA", "TYPE") and name[1].lower() in named:
+            raise ProgrammingError(
+                f'the name "{name[1]}" is used in the {one.kind.lower()} "{one.name}"',
+                sqlstate="42P07",
+                hint="Restore the table under another name, and rename it then.",
+            )
 
 
 def _find(past: Gateway, table: Name) -> Table:

@@ -13,7 +13,7 @@ from itertools import chain, count
 
 from ...access.roles import RELATION, Object
 from ...catalog.triggers import TRIGGER
-from ...errors import Notice
+from ...errors import Notice, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...shards.definitions import owners_of_index
 from ...types import quote_identifier
@@ -65,6 +65,8 @@ class Plan:
     def _need_schema(self, schema: str) -> None:
         target: Object = ("SCHEMA", "main", schema.lower())
         if target not in self.rights and not self._gateway.has_schema(schema):
+            if target not in self._former.catalog.objects():
+                raise ProgrammingError(f'Schema with name "{schema}" does not exist!', sqlstate="3F000")
             self.statements.append(f"CREATE SCHEMA {quote_identifier(schema)}")
             self.rights[target] = Rights.on(target, self._former.catalog.access)
 

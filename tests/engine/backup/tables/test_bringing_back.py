@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -205,6 +206,7 @@ def test_what_is_refused_or_cancelled_leaves_nothing(db: Archived, monkeypatch: 
     )
     moment = now()
     db.run("DROP SCHEMA s CASCADE", "CREATE OR REPLACE MACRO small(x) AS x < 5")
+    db.run("CREATE TABLE gone (k INTEGER)", "CREATE VIEW lent AS FROM gone", "DROP TABLE gone")
     before = names(db)
     for sql, sqlstate in (
         ("t AS OF 'now'", "42P07"),
@@ -212,6 +214,8 @@ def test_what_is_refused_or_cancelled_leaves_nothing(db: Archived, monkeypatch: 
         ("t AS OF 'soon' AS u", "22007"),
         ("t AS OF '1 day ago' AS u", "22023"),
         ("t AS OF '2999-01-01' AS u", "22023"),
+        ("t AS OF 'now' AS gone", "42P07"),
+        ("t AS OF 'now' AS nowhere.u", "3F000"),
         ("t AS OF 'now' AS duckraft.u", "42501"),
         (f"s.checked AS OF {moment}", "23514"),
     ):
@@ -249,3 +253,26 @@ def test_an_earlier_timeline_restores_too_and_another_databases_does_not(
     assert error_of(db.session, f"RESTORE TABLE theirs AS OF {moment}").sqlstate == "42P01"
     assert db.run(f"RESTORE TABLE t AS OF {moment}", "FROM t") == [(1,)]
     assert db.database.backups.verify(backups[0].backup).result == "restored"
+
+
+def test_a_crash_before_the_commit_leaves_nothing(
+    db: Archived, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    db.run(
+        "CREATE SEQUENCE ids",
+        "CREATE TABLE t (k INTEGER DEFAULT nextval('ids'))",
+        "ALTER SEQUENCE ids OWNED BY t",
+    )
+    db.run("INSERT INTO t DEFAULT VALUES")
+    before, finish = names(db), bringing_back._finish
+
+    def crash(*given: object) -> None:
+        finish(*given)
+        shutil.copytree(tmp_path / "data", tmp_path / "crashed", ignore=shutil.ignore_patterns("archive"))
+
+    monkeypatch.setattr(bringing_back, "_finish", crash)
+    db.run("RESTORE TABLE t AS OF 'now' AS u")
+    assert list(tmp_path.glob("crashed/*/restore-*")) != []
+    with Database.open(tmp_path / "crashed") as crashed:
+        assert sorted(crashed.catalog.objects()) == before != names(db)
+        assert list(tmp_path.glob("crashed/*/restore-*")) == []
