@@ -19,6 +19,7 @@ from .archive.objects import Objects
 from .archive.timeline import BaseBackup, timelines
 from .backup.clusters import ClusterArchive, Restoration
 from .backup.restoring import LATEST, Target, choose, position_of
+from .backup.standby.making import make_standby
 from .coordination.outline import HOME_NAME, Outline, group_in
 from .database import Database
 from .errors import DataError
@@ -51,6 +52,7 @@ def restore(
     *,
     to: str | datetime | None = None,
     before: str | None = None,
+    follow: bool = False,
     timeline: str | None = None,
     key_file: _Place | None = None,
     threads: int | None = None,
@@ -60,11 +62,22 @@ def restore(
 
     to: a time, such as '2026-03-01 12:00' or '10 minutes ago', or the id of the last transaction that is wanted.
     before: that of the first that is not. With neither, all that the archive has. timeline: needed where several have
-    the moment.
+    the moment. follow: the copy is a standby, which goes on with all that comes into the archive.
     """
     if to is not None and before is not None:
         raise DataError("a restore goes to one moment", sqlstate="22023", hint="Leave to or before out.")
     key = None if key_file is None else os.fspath(key_file)
+    if follow:
+        if to is not None or before is not None:
+            raise DataError("a standby stops at no moment", sqlstate="22023", hint="Leave to and before out.")
+        return make_standby(
+            os.fspath(archive),
+            Path(path),
+            key_file=key,
+            timeline=timeline,
+            threads=threads,
+            memory_limit=memory_limit,
+        )
     objects = Objects.open(os.fspath(archive), key)
     transaction = before if to is None else to if _TRANSACTION.fullmatch(str(to)) else None
     if transaction is not None:

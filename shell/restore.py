@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     "[default: all that the archive has]",
 )
 @click.option("--before", metavar="TRANSACTION", help="The first transaction that is not wanted.")
+@click.option("--follow", is_flag=True, help="Make a standby, which follows the archive until PROMOTE.")
 @click.option("--timeline", metavar="NAME", help="Which one, where several have the moment.")
 @click.option("--key-file", type=click.Path(), metavar="FILE", help="With which the archive is encrypted.")
 @click.option("--list", "lists", is_flag=True, help="Restore nothing; tell which moments the archive has.")
@@ -42,6 +43,7 @@ def restore_command(
     path: Path | None,
     to: str | None,
     before: str | None,
+    follow: bool,
     timeline: str | None,
     key_file: str | None,
     lists: bool,
@@ -59,6 +61,10 @@ def restore_command(
         raise click.UsageError("Name a new directory behind the archive, or ask what it has by --list.")
     if to is not None and before is not None:
         raise click.UsageError("Give --to or --before, not both.")
+    if follow and (lists or to is not None or before is not None):
+        raise click.UsageError(
+            "--follow takes all that the archive has, and goes with neither --list nor a moment."
+        )
     from duckraft.engine.restore import restore  # Late, since it takes long.
 
     began_s = time.monotonic()
@@ -70,12 +76,13 @@ def restore_command(
                 *(archive, path),
                 to=to,
                 before=before,
+                follow=follow,
                 timeline=timeline,
                 key_file=key_file,
                 threads=threads,
                 memory_limit=memory_limit,
             )
-            _tell(done, time.monotonic() - began_s)
+            _tell(done, time.monotonic() - began_s, follows=follow)
     except Error as error:
         print(describe(error), file=sys.stderr)
         return exit_codes.USAGE if isinstance(error, DataError) else exit_codes.NO_DATABASE
@@ -99,7 +106,7 @@ def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
     print_table([("timeline", "group", "base backup", "from", "to"), *rows])
 
 
-def _tell(done: Restoration, took_s: float) -> None:
+def _tell(done: Restoration, took_s: float, *, follows: bool) -> None:
     from duckraft.engine.archive.timeline import shown
     from duckraft.engine.coordination.outline import home_in
 
@@ -112,7 +119,9 @@ def _tell(done: Restoration, took_s: float) -> None:
     if done.held_back_by:
         print(f"The archive of the group {done.held_back_by} ends there; others go on.")
     print(
-        "The copy has no archive: SET GLOBAL archive begins a new timeline, once it takes the original's place."
+        "It is a standby: while it runs it follows the archive, and takes no changes until PROMOTE."
+        if follows
+        else "The copy has no archive: SET GLOBAL archive begins a new timeline, once it takes the original's place."
     )
     ways = [
         ("As a cluster on this machine:", f"duckraft cluster up --nodes 3 --from {place}"),
