@@ -54,6 +54,11 @@ class Catalogs:
         """What statements go by."""
         return self._in_force
 
+    @property
+    def noted(self) -> Catalog | None:
+        """What was saved ahead of that."""
+        return self._noted
+
     @contextmanager
     def watched(self, watch: Callable[[Catalog], Catalog]) -> Iterator[None]:
         """While the block runs, `watch` gets each new catalog before it is saved, and gives what is saved for it."""
@@ -102,15 +107,17 @@ class Catalogs:
             self.on_archive()
 
     def keep(self, catalog: Catalog) -> None:
-        """Save a catalog just as it is, also in a standby."""
+        """Save a catalog just as it is, also in a standby. It counts as noted until one is adopted."""
         with self.saving(catalog):
             self._store.save(catalog)
+        self._noted = catalog
 
     def _save(self, catalog: Catalog) -> None:
         known = self._in_force
         if known.standby is not None and replace(catalog, archive=known.archive) != known:
             raise takes_no_changes()
-        self.keep(catalog)
+        with self.saving(catalog):
+            self._store.save(catalog)
 
     def _following(self, catalog: Catalog) -> Catalog:
         """A catalog with the owners and grants that it takes over from the one in force."""

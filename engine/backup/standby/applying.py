@@ -26,6 +26,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...replication.following import follow
 from ...running.defining.objects import finish_logs
+from ...running.defining.shard_changes import settled_in_standby
 from ...shards.definitions import last_change
 from ...shards.followed import begin_following, followed, note_followed
 from ...storage.operations import Operation, apply, joined
@@ -55,6 +56,16 @@ def check_can_follow(catalog: Catalog) -> None:
             f'a standby cannot follow a database with tables over groups of nodes, such as "{one.table.name}"',
             hint="Move these tables into the source's home database, and make a new standby behind its next backup.",
         )
+
+
+def settle(gateway: Gateway) -> None:
+    """Conclude, or take back, a change of definitions in which an `Applier` has failed. Raises errors.Error."""
+    with gateway.write_lock:
+        if (noted := gateway.catalogs.noted) is not None:
+            for store in list(gateway.transactions.stores.values()):
+                store.check()  # Else its log may have a commit that it does not show.
+            settled = settled_in_standby(gateway, noted)
+            follow(gateway, settled, lambda: gateway.catalogs.keep(settled), is_shown=True)
 
 
 class Applier:
@@ -102,7 +113,7 @@ class Applier:
         self.finish()
 
     def finish(self) -> None:
-        """Make the commits that wait for more to come."""
+        """Make the commits that wait for more to come, unless they are a part of a pending change."""
         if not self._waiting or self._held is not None:
             return
         commits, self._waiting, self._waiting_bytes = self._waiting, [], 0

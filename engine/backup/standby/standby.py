@@ -12,6 +12,7 @@ from __future__ import annotations
 import atexit
 import contextvars
 import logging
+import math
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -31,7 +32,7 @@ from ...running.defining.transactional.undoing import CatalogUndo
 from ...storage import interruption
 from ...testing import crashpoints
 from ...threads import start_thread
-from .applying import Applier, place_of
+from .applying import Applier, place_of, settle
 
 log = logging.getLogger("duckraft.standby")
 
@@ -73,7 +74,9 @@ class Standby:
         self._until_us = 0
         self._astray: Error | None = None
         """Why the timeline may not be the source's any more."""
-        self._listed_at = -TIMELINES_S
+        self._listed_at = -math.inf
+        self._asked_at = -math.inf
+        """When somebody has last asked for all that there is, by the monotonic clock."""
         self._is_closed = False
         self._wake = threading.Event()
         self._at_exit: Callable[[], None] = lambda: self.close()  # A forked child finds another method.
@@ -98,6 +101,7 @@ class Standby:
             self._catch_up()
         with self._turn, self._gateway.write_lock:
             self._check()
+            settle(self._gateway)
             status = self.status()
             if status is None:
                 raise InternalError("a standby is promoted by one at a time")
@@ -120,8 +124,7 @@ class Standby:
 
     def _catch_up(self) -> None:
         """Return when all is applied that the archive has now. Raises errors.Error."""
-        asked_at = time.monotonic()
-        self._listed_at = -TIMELINES_S
+        self._asked_at = asked_at = time.monotonic()
         self._wake.set()
         while (last := self._last).begun_at < asked_at:
             interruption.check()
@@ -186,11 +189,12 @@ class Standby:
             timeline = Timeline(Objects.open(source.location, source.key_file or None), source.timeline)
             with self._turn:
                 self._check()
+                settle(self._gateway)
                 applier = Applier(self._gateway, source, self._turn, self._check)
             changes = Changes(timeline, applier.place.resume, self._gateway.scratch.path)
             self._reading = timeline, changes, applier
         timeline, changes, applier = self._reading
-        if time.monotonic() >= self._listed_at + TIMELINES_S:
+        if self._listed_at < max(self._asked_at, time.monotonic() - TIMELINES_S):
             listed_at = time.monotonic()
             self._astray = _astray(timeline, self._gateway.catalog.archive.timeline)
             self._listed_at = listed_at

@@ -14,7 +14,6 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ...catalog.model import Catalog, PendingChange
-from ...catalog.standby import Source
 from ...catalog.store import decode
 from ...errors import Error, invariant
 from ...gateway.composed import Composed, execute
@@ -99,7 +98,9 @@ def redo(gateway: Gateway) -> None:
     if pending is None:
         return
     if gateway.catalog.standby is not None:
-        _settle_standby(gateway, gateway.catalog.standby, pending)
+        settled = settled_in_standby(gateway, gateway.catalog)
+        gateway.catalogs.keep(settled)
+        gateway.catalogs.adopt(settled)
         return
     with gateway.writing() as transactions:
         for home, texts in pending.statements:
@@ -114,11 +115,14 @@ def redo(gateway: Gateway) -> None:
     gateway.catalogs.publish(replace(gateway.catalog, pending=None))
 
 
-def _settle_standby(gateway: Gateway, source: Source, pending: PendingChange) -> None:
-    """Conclude a change that the shards have, or take it back: made here, it could fill columns with other values."""
+def settled_in_standby(gateway: Gateway, noted: Catalog) -> Catalog:
+    """A standby's catalog with its pending change concluded if the shards have it, or else taken back.
+
+    Made anew, the change could fill a column with other values than the source has. Raises errors.Error.
+    """
+    source, pending = noted.standby, noted.pending
+    if source is None or pending is None:
+        return noted
     if all(last_change(gateway.instance, home) >= pending.number for home, _ in pending.statements):
-        settled = replace(gateway.catalog, pending=None, standby=replace(source, way_back=""))
-    else:
-        settled = decode(source.way_back.encode())
-    gateway.catalogs.keep(settled)
-    gateway.catalogs.adopt(settled)
+        return replace(noted, pending=None, standby=replace(source, way_back=""))
+    return decode(source.way_back.encode())
