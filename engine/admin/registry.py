@@ -31,6 +31,7 @@ from .commands import (
     server,
     shards,
     show,
+    standby,
 )
 
 _HELP_COLUMNS = tuple(
@@ -81,6 +82,7 @@ COMMANDS: tuple[Command, ...] = (
     *databases.COMMANDS,
     *cluster.COMMANDS,
     *backups.COMMANDS,
+    *standby.COMMANDS,
     *alerts.COMMANDS,
     *access.COMMANDS,
     *elsewhere.COMMANDS,

@@ -7,7 +7,9 @@ value, where there is one, says what it is about: the nodes that are down, the s
 
 from __future__ import annotations
 
-from .rules import AlertRule, Level
+from dataclasses import replace
+
+from .rules import AlertRule, AlertRules, Level
 
 _S, _MIN = 1000, 60_000
 
@@ -212,6 +214,20 @@ OF_ALL: tuple[AlertRule, ...] = (
         "a base backup has been due for an hour",
     ),
     AlertRule(
+        "standby_behind",
+        "(SELECT max(lag_s) FROM duckraft.standby) > 120",
+        30 * _S,
+        Level.ERROR,
+        "the standby is {value} s behind its source",
+    ),
+    AlertRule(
+        "standby_failing",
+        "(SELECT any_value(error) FROM duckraft.standby) IS NOT NULL",
+        30 * _S,
+        Level.ERROR,
+        "the standby does not follow its source: {value}",
+    ),
+    AlertRule(
         "certificate_ending",
         f"(SELECT string_agg({_CERTIFICATE}, ', ' ORDER BY valid_until, node, purpose) FROM duckraft.all_certificates"
         f" WHERE epoch(valid_until) - epoch(now()) < least(30 * 86400, {_LIFETIME_S} / 5)) IS NOT NULL",
@@ -233,3 +249,11 @@ OF_EACH_NODE = frozenset({"no_primary"})
 
 BUILT_IN = {rule.key: rule for rule in (*OF_CLUSTERS, *OF_ALL)}
 """By key."""
+
+_OF_ROWS = frozenset({"shard_skew"})
+
+
+def of_standby(rules: AlertRules) -> AlertRules:
+    """Those that are about a standby itself. Its source looks at the others, and nobody is to be told twice."""
+    kept = tuple(rule for rule in rules.defined if rule.key in BUILT_IN.keys() - _OF_ROWS)
+    return replace(rules, defined=kept, dropped=rules.dropped | _OF_ROWS)

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .gateway import Gateway
     from .groups import GroupState
     from .server import Listener
+    from .standby import StandbyStatus
 
 
 def _sessions(gateway: Gateway) -> Readings:
@@ -135,6 +136,17 @@ def _of_archive(figure: Callable[[ArchiveStatus], float | None]) -> Callable[[Ga
     return read
 
 
+def _of_standby(figure: Callable[[StandbyStatus], float]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of a standby, on the node that follows the source."""
+
+    def read(gateway: Gateway) -> Readings:
+        is_primary = gateway.cluster is None or gateway.cluster.is_primary
+        status = gateway.standby.status() if gateway.standby is not None and is_primary else None
+        return [] if status is None else alone(figure(status))
+
+    return read
+
+
 def _backup_age_s(status: ArchiveStatus) -> float | None:
     return None if status.last_backup_at is None else time.time() - status.last_backup_at.timestamp()
 
@@ -217,6 +229,18 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         MetricKind.GAUGE,
         "Age of the newest base backup.",
         _of_archive(_backup_age_s),
+    ),
+    Metric(
+        "duckraft_standby_lag_seconds",
+        MetricKind.GAUGE,
+        "Age of the moment up to which a standby has all commits of its source.",
+        _of_standby(lambda status: status.lag_s),
+    ),
+    Metric(
+        "duckraft_standby_failing",
+        MetricKind.GAUGE,
+        "1 while a standby cannot follow its source, else 0.",
+        _of_standby(lambda status: status.trouble is not None),
     ),
     Metric(
         "duckraft_certificate_left_seconds",

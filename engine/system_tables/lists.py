@@ -23,6 +23,7 @@ from . import (
     server,
     sessions,
     settings,
+    standby,
     statements,
     tasks,
 )
@@ -43,6 +44,7 @@ OF_THIS_NODE: dict[str, SystemTable] = {
         *tasks.TABLES,
         *balancing.TABLES,
         *backups.TABLES,
+        *standby.TABLES,
         *alerts.TABLES,
         *statements.TABLES,
         *metrics.TABLES,

@@ -43,6 +43,7 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
         *("duckraft_group_replica_lag_seconds", "duckraft_group_replica_health_ratio"),
         *("duckraft_archive_lag_seconds", "duckraft_archive_waiting_bytes", "duckraft_archive_failing"),
         *("duckraft_archive_gaps", "duckraft_backup_age_seconds", "duckraft_certificate_left_seconds"),
+        *("duckraft_standby_lag_seconds", "duckraft_standby_failing"),
         *("duckraft_disk_size_bytes", "duckraft_disk_free_bytes"),
         *("duckraft_open_connections", "duckraft_connections", "duckraft_refused_connections"),
         *("duckraft_received_bytes", "duckraft_sent_bytes"),

@@ -1,0 +1,43 @@
+"""PROMOTE: a standby takes the place of its source.
+
+Leaves to others: doing it (`gateway/standby.py`), that it comes to the primary (`running/forwarding`).
+"""
+
+from __future__ import annotations
+
+from ...catalog.standby import no_standby
+from ...errors import ProgrammingError
+from ...results.result import Result
+from ...system_tables.standby import as_of
+from ...types import Column
+from ..command import Call, Command, rows_result
+
+_COLUMNS = (Column("position", "BIGINT"), Column("as_of", "TIMESTAMP WITH TIME ZONE"))
+
+
+def _promote(call: Call) -> Result:
+    if call.in_transaction:
+        raise ProgrammingError(
+            "PROMOTE cannot run inside a transaction block",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    if call.gateway.standby is None:
+        raise no_standby()
+    status = call.gateway.standby.promote(waits="NOWAIT" not in call.arguments.words)
+    return rows_result(_COLUMNS, [(status.position, as_of(status))], "PROMOTE")
+
+
+COMMANDS = (
+    Command(
+        "PROMOTE [NOWAIT]",
+        "Have a [standby](standby.md) apply what its source's archive has, unless it is not to wait for that, and"
+        " take changes. For superusers.",
+        "PROMOTE",
+        "Backups",
+        run=_promote,
+        refused="55000",
+        columns=_COLUMNS,
+        is_for_superusers=True,
+    ),
+)
