@@ -87,7 +87,7 @@ ADMIN_WORDS = frozenset(
     {
         *("HELP", "KILL", "CANCEL", "TERMINATE", "PAUSE", "RESUME", "RELOAD", "SHUTDOWN"),
         *("FAILOVER", "DRAIN", "REMOVE", "CHECK", "REPAIR", "SILENCE", "TEST"),
-        *("BACKUP", "VERIFY", "RESTORE"),
+        *("BACKUP", "VERIFY", "RESTORE", "PROMOTE"),
     }
 )
 """First words of statements that are admin commands, and nothing in DuckDB."""
@@ -101,7 +101,7 @@ _OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
 _OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
 """First words that begin an admin command with ALERT behind them, or with GLOBAL ALERT_WEBHOOK."""
 
-_OF_ARCHIVE = frozenset({"BACKUP", "VERIFY", "RESTORE", "SHOW", "SET", "RESET"})
+_OF_ARCHIVE = frozenset({"BACKUP", "VERIFY", "RESTORE", "PROMOTE", "SHOW", "SET", "RESET"})
 """First words of admin commands about the archive."""
 _ARCHIVE_SETTINGS = frozenset({"ARCHIVE", "ARCHIVE_KEY_FILE", "ARCHIVE_RETENTION", "ARCHIVE_BACKUP_INTERVAL"})
 
@@ -171,7 +171,7 @@ CATALOG_LISTS = frozenset(
         *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
         *("ADVICE", "SHARD_LOAD", "NODE_LOAD"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
-        *("ARCHIVE", "BACKUPS", "CERTIFICATES"),
+        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY"),
     }
 )
 """What SHOW lists, besides SLOW QUERIES and what DuckDB's SHOW does; the registry of admin commands has the same."""
@@ -194,7 +194,7 @@ OF_THE_MOMENT = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
-        *("archive", "backups", "certificates"),
+        *("archive", "backups", "certificates", "standby"),
     }
 )
 """Lists of what goes on now, whatever a transaction sees, and whatever other nodes have committed."""

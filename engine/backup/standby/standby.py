@@ -179,7 +179,7 @@ class Standby:
             failure = error if isinstance(error, Error) else InternalError(f"{type(error).__name__}: {error}")
             self._stop_reading()
             is_new = self._last.error is None or self._last.error.message != failure.message
-            if is_new and not self._is_closed and self._gateway.catalog.standby is not None:
+            if is_new and self._is_primary() and self._gateway.catalog.standby and not self._is_closed:
                 log.warning("the standby cannot follow: %s", failure.message, exc_info=failure is not error)
             return _Round(begun_at, failure)
         return _Round(begun_at)

@@ -159,8 +159,8 @@ class Destinations:
         if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
             return Destination.HERE
         match statement.kind:
-            case StatementKind.SHOW_CATALOG if statement.object_kind == "archive":
-                # The primary sends to it. A transaction is not to begin there only for that.
+            case StatementKind.SHOW_CATALOG if statement.object_kind in ("archive", "standby"):
+                # The primary sends, or follows. A transaction is not to begin there only for that.
                 is_alone = context.connections.transactions.explicit is None
                 return Destination.PRIMARY if is_alone else Destination.HERE
             case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:
