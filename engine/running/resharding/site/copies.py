@@ -232,6 +232,8 @@ class Copies:
         """A connection that sees all that is committed, as of one moment."""
         with self._context.connections.reader(None) as connection:
             settings.settle(connection)
+            # It has no views of texts and blobs, of which Arrow cannot pick rows inside of lists, structs or JSON.
+            duck.execute(connection, "SET SESSION arrow_output_version = '1.0'")
             self._context.connections.snapshots.begin_snapshot(connection)
             yield connection
 

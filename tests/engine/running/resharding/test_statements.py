@@ -53,6 +53,17 @@ def test_any_strategy_becomes_any_other(database, before, after):
     assert files_with(database) == set(database.catalog.table("main", "t").placements)
 
 
+def test_texts_and_blobs_inside_of_other_values_move_too(database):
+    session = database.session()
+    values = "[range::VARCHAR] AS l, {'b': 'x'::BLOB} AS s, range::JSON AS j, '01'::BIT AS b, 1.5 AS d"
+    session.execute(
+        f"CREATE TABLE t SHARD BY HASH (k) SHARDS 2 AS SELECT range AS k, {values} FROM range(50)"
+    )
+    before = session.execute("FROM t ORDER BY k").fetchall()
+    session.execute("ALTER TABLE t SHARDS 3")
+    assert session.execute("FROM t ORDER BY k").fetchall() == before
+
+
 def test_all_that_is_defined_stays(database):
     session = database.session()
     for sql in (
