@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 _POSITION, _TIME, _TRANSACTION, _TABLE, _KIND = range(len(LEADING))
 _ENDS = (RowKind.COMMIT, RowKind.PROGRESS)
 _AGAIN_S = 0.25
-_PASSING = ("08001", "08006", "40003", "53300", "53400", "57P03", "58030")
+_PASSING = ("08001", "08006", "40003", "53300", "57P03", "58030")
 """Of servers and stores that are away, and of places that a lost connection has not given up yet."""
 
 

@@ -34,6 +34,7 @@ STATEMENTS = (
         "PRAGMA",
     ),
     *("PIVOT", "UNPIVOT", "CALL", "PREPARE", "EXECUTE", "DEALLOCATE", "ANALYZE", "CHECKPOINT"),
+    "SUBSCRIBE TO",
 )
 """What a statement begins with."""
 

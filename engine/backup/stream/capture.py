@@ -158,21 +158,22 @@ class Capture:
 
     def _catch_one(self, caught: Caught, table: str, change: int, operation: Operation) -> None:
         reached = self._reach(caught, table, operation)
-        select = f"rowid, {caught.columns} FROM {table} WHERE rowid"
-        come = f"SELECT {change}, 1, 0, {select} > {_ADDED}"
+        select = f"rowid, {caught.columns} FROM"
+        come = f"SELECT {change}, 1, 0, {select} {table} WHERE rowid > {_ADDED}"
         self.execute("BEGIN")
         # Generated columns may depend on the settings, too: they must not seem to have changed.
         with settings.in_force(self.connection, operation.settings):
-            if reached.rowids is not None:
+            if reached.rows is not None:
                 caught.steps += 1
-                gone = f"SELECT {change}, -1, {caught.steps}, {select} IN ({reached.rowids})"
+                gone = f"SELECT {change}, -1, {caught.steps}, {select} {reached.rows}"
                 sql = f"{reached.prefix}\nINSERT INTO {caught.name} {gone}"
                 before = replace(operation, sql=sql, parameters=parameters_in(sql, operation.parameters))
                 apply(self.connection, before, operation.settings)
                 numbers = f"SELECT number FROM {caught.name} WHERE step = {caught.steps}"
-                come += f" UNION ALL SELECT {change}, 1, 0, {select} IN ({numbers})"
+                come += f" UNION ALL SELECT {change}, 1, 0, {select} {table} WHERE rowid IN ({numbers})"
             apply(self.connection, operation, operation.settings)
-            self.execute(f"INSERT INTO {caught.name} {come}")
+            if not reached.are_gone:
+                self.execute(f"INSERT INTO {caught.name} {come}")
         self.execute("COMMIT")
 
     def _reach(self, caught: Caught, table: str, operation: Operation) -> reach.Reach:

@@ -10,7 +10,6 @@ Leaves to others: where to begin, waiting for more (`subscription.py`).
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -31,7 +30,6 @@ from .capture import Capture, Caught, rows_of
 _CHECKPOINT_S = 60.0
 _CHECKPOINT_BYTES = 4 * TOGETHER_BYTES
 """Until a checkpoint DuckDB keeps in memory what has changed."""
-_KEEPS_ROWS = re.compile(r"\s*(?:COMMENT|(?:CREATE|DROP)\s+(?:UNIQUE\s+)?INDEX)\b", re.IGNORECASE)
 
 
 class _Hold(Enum):
@@ -282,5 +280,10 @@ def _pending(catalog: Catalog) -> Iterator[str]:
 
 def _may_change(sql: str, name: str) -> bool:
     """Whether a statement of a change of definitions may do something to the rows of a table of this folded name."""
-    names = {lexeme.identifier.lower() for lexeme in significant(sql)}
-    return name in names and _KEEPS_ROWS.match(sql) is None
+    lexemes = significant(sql)
+    words = [lexeme.upper for lexeme in lexemes]
+    is_about_index = words[:2] in (["CREATE", "INDEX"], ["CREATE", "UNIQUE"], ["DROP", "INDEX"])
+    is_about_default = words[0] == "ALTER" and "ALTER" in words[3:] and "TYPE" not in words  # Or NOT NULL.
+    if is_about_index or is_about_default or words[0] == "COMMENT":
+        return False
+    return any(lexeme.identifier.lower() == name for lexeme in lexemes)

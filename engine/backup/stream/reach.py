@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from ...sql.change import ChangeParts, Match, parse_change
+from ...sql.change import Match, parse_change
 from ...sql.insert import InsertParts, parse_insert
 from ...sql.lexer import significant
 from ...sql.reader import Reader
@@ -24,11 +24,13 @@ _VERBS = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
 class Reach:
     """The rows of a table that an operation may change.
 
-    rowids: a query for their numbers; None if it only adds rows. prefix: the WITH that the query needs before it.
+    rows: what stands behind the FROM of a query for them; None if it only adds rows. prefix: the WITH that the query
+    needs before it. are_gone: it deletes all of them, and does nothing else.
     """
 
-    rowids: str | None
+    rows: str | None
     prefix: str = ""
+    are_gone: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +67,13 @@ def of_change(sql: str, table: str) -> Reach:
     parts = parse_change(sql)
     if parts is None or parts.using or any(one.match is Match.BY_SOURCE for one in parts.clauses):
         return everything(table)
-    return Reach(_matched(sql, parts), parts.prefix.text)
+    name = quote_identifier(parts.alias or parts.target[-1])
+    target = sql[parts.target_start : parts.target_end] + (f" AS {name}" if parts.alias else "")
+    condition = "" if parts.condition is None else f" WHERE {parts.condition.text}"
+    if parts.source is None:
+        return Reach(target + condition, parts.prefix.text, are_gone=parts.verb == "DELETE")
+    matched = f"SELECT {name}.rowid FROM {target}, {parts.source.text}{condition}"
+    return Reach(f"{table} WHERE rowid IN ({matched})", parts.prefix.text)
 
 
 def only_adds(sql: str) -> bool:
@@ -85,20 +93,12 @@ def of_upsert(sql: str, table: str, conflicts: Conflicts) -> Reach:
         for key in conflicts.keys
     ]
     prefix = f"WITH {given} AS (INSERT INTO {conflicts.trial} {parts.body} RETURNING *)"
-    return Reach(" UNION ALL ".join(met), prefix) if met else Reach(None)
+    return Reach(f"{table} WHERE rowid IN ({' UNION ALL '.join(met)})", prefix) if met else Reach(None)
 
 
 def everything(table: str) -> Reach:
     """All rows."""
-    return Reach(f"SELECT rowid FROM {table}")
-
-
-def _matched(sql: str, parts: ChangeParts) -> str:
-    name = quote_identifier(parts.alias or parts.target[-1])
-    target = sql[parts.target_start : parts.target_end] + (f" AS {name}" if parts.alias else "")
-    source = "" if parts.source is None else f", {parts.source.text}"
-    condition = "" if parts.condition is None else f" WHERE {parts.condition.text}"
-    return f"SELECT {name}.rowid FROM {target}{source}{condition}"
+    return Reach(table)
 
 
 def _may_default(parts: InsertParts, conflicts: Conflicts) -> bool:

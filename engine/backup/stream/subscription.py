@@ -14,6 +14,7 @@ import uuid
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from itertools import groupby
 from operator import itemgetter
 
@@ -59,6 +60,7 @@ class Places:
                 f"there are {MOST} subscriptions already, and each has a copy of the database",
                 sqlstate="53400",
                 hint="Follow several tables by one subscription, or connect to another node.",
+                retryable=True,
             )
         try:
             yield
@@ -154,12 +156,13 @@ class Subscription:
         for base in self._bases():
             with ExitStack() as attempt:
                 decoder = self._copy(attempt, base)
-                decoder.begin(base, copies=is_strict)
-                decoder.advance(wish.after)
-                if decoder.position < wish.after:
-                    raise positions.ahead(self._text(wish.after))
-                while not is_strict and not decoder.settle():
-                    self._wait()
+                with interruption.woken_by_stop(partial(duck.interrupt, decoder.connection)):
+                    decoder.begin(base, copies=is_strict)
+                    decoder.advance(wish.after)
+                    if decoder.position < wish.after:
+                        raise positions.ahead(self._text(wish.after))
+                    while not is_strict and not decoder.settle():
+                        self._wait()
                 if decoder.knows_rows:  # Else the backup was taken in the middle of a change of definitions.
                     stack.enter_context(attempt.pop_all())
                     return decoder
@@ -295,8 +298,7 @@ class Subscription:
 
     def _wait(self) -> None:
         """Until the archive may have more."""
-        with interruption.woken_by_stop(self._woken.set):
-            self._woken.wait(LOOK_S)
+        self._woken.wait(LOOK_S)
         interruption.check()
         if self._gateway.catalog.archive.timeline != self._timeline.name:
             raise OperationalError(

@@ -112,6 +112,17 @@ def test_what_takes_long_on_another_node_is_found(database: Database, session: S
     assert Conditions(lambda _: database.session()).look(BUILT_IN[name]).is_true
 
 
+def test_a_subscription_is_no_long_statement(database: Database, session: Session) -> None:
+    session.execute("BEGIN")
+    session.statement = "subscribe to t"
+    database.gateway.cluster = cluster = FakeCluster()
+    cluster.elsewhere = {
+        "n2": [_long_ago(row) for row in OF_THIS_NODE["sessions"].contents(database.gateway)]
+    }
+    look = Conditions(lambda _: database.session()).look(BUILT_IN["long_statement"])
+    assert (look.is_true, look.error) == (False, "")
+
+
 def _long_ago(row: Row) -> Row:
     """The same of a statement that runs since yesterday."""
     yesterday = datetime.now(UTC) - timedelta(days=1)

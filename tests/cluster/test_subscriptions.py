@@ -1,0 +1,74 @@
+"""Subscriptions in a cluster: on the primary and on another node, across a failover."""
+
+from __future__ import annotations
+
+import threading
+import time
+from contextlib import ExitStack, suppress
+
+import duckraft
+
+from .moments import with_files
+from .processes import PATIENCE_S, Cluster
+
+ACCOUNTS = 8
+
+
+def transfer(url, stop):
+    """Each transaction moves 1 between two accounts, and counts itself in a third."""
+    number = 0
+    while not stop.is_set():
+        with suppress(duckraft.OperationalError), duckraft.connect(url) as connection:
+            while not stop.wait(0.02):
+                number += 1
+                connection.begin()
+                for account, amount in ((1 + number % 3, -1), (4 + number % 4, 1), (0, 1)):
+                    connection.execute("UPDATE accounts SET n = n + ? WHERE id = ?", [amount, account])
+                connection.commit()
+
+
+def follow(subscription, accounts, count):
+    """Apply transactions until so many were counted."""
+    ends_s = time.monotonic() + 2 * PATIENCE_S
+    while accounts[0] < count:
+        assert time.monotonic() < ends_s
+        changes = list(next(subscription))
+        assert len(changes) in (0, 3)
+        for change in changes:
+            assert accounts[change.old["id"]] == change.old["n"]
+            accounts[change.new["id"]] = change.new["n"]
+        assert sum(accounts.values()) == accounts[0]
+
+
+def test_each_transaction_comes_once_whichever_node_is_lost(tmp_path):
+    with Cluster(tmp_path, 3, with_files, failure_timeout="3s") as cluster, ExitStack() as stack:
+        primary = cluster.primary()
+        other, third = (cluster[name] for name in ("n1", "n2", "n3") if name != primary.name)
+
+        def url(*nodes):
+            return f"duckraft://test@{','.join(one.place.lines for one in nodes)}?sslmode=disable"
+
+        primary.ask("CREATE TABLE accounts (id INTEGER PRIMARY KEY, n INTEGER) SHARD BY HASH (id)")
+        primary.ask(f"INSERT INTO accounts SELECT range, 0 FROM range({ACCOUNTS})")
+        primary.ask(f"SET GLOBAL archive = '{tmp_path / 'archive'}'")
+        followed = []
+        for nodes in ((primary, third), (other,)):
+            connection = stack.enter_context(duckraft.connect(url(*nodes)))
+            subscription = connection.subscribe("accounts", snapshot=True, patience_s=2 * PATIENCE_S)
+            followed.append((subscription, {one.new["id"]: one.new["n"] for one in next(subscription)}))
+        stop = threading.Event()
+        writer = threading.Thread(target=transfer, args=(url(other), stop))
+        writer.start()
+        try:
+            follow(*followed[0], 10)
+            primary.kill()
+            (count,) = other.ask("SELECT n FROM accounts WHERE id = 0")[0]
+            follow(*followed[1], count + 10)
+        finally:
+            stop.set()
+            writer.join()
+        final = dict(other.ask("FROM accounts"))
+        for subscription, accounts in followed:
+            follow(subscription, accounts, final[0])
+            assert accounts == final
+        assert cluster.bugs() == []
