@@ -229,10 +229,11 @@ class Gateway:
         """Who looks at the rules of alerts, once it was told to start."""
         with self._alerts_lock:
             if self._alerts is None:
-                from ..alerts.watch import AlertWatch  # Late: most programs never ask.
+                from ..alerts.builtin import of_standby  # Late: most programs never ask.
+                from ..alerts.watch import AlertWatch
 
                 self._alerts = AlertWatch(
-                    lambda: self.catalog.alerts,
+                    lambda: of_standby(self.catalog.alerts) if self.catalog.standby else self.catalog.alerts,
                     self.open_alerts_session,
                     has_cluster=lambda: self.cluster is not None,
                 )
