@@ -2,7 +2,7 @@
 
 Promises: what `add` has returned for is durable. The newest segment always stays: it tells where the next one begins.
 Safe for threads.
-Leaves to others: what is in the segments, and when they may go (`backup/shipping.py`).
+Leaves to others: what is in the segments, and when they may go (`backup/relay.py`).
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
+from ..errors import OperationalError
 from ..storage.directory import file_error, sync_directory, write_durably
+from .packing import check
 from .timeline import Segment
 
 FOLDER = "archive"
@@ -100,11 +102,19 @@ class Spool:
                 self._unlink(before)
 
     def read(self, segment: Segment) -> bytes:
-        """What a segment that waits was added with."""
+        """What a segment that waits was added with. If that is lost it waits no longer, so as to keep no other back."""
+        path = self.path / segment.name
         try:
-            return (self.path / segment.name).read_bytes()
+            packed = path.read_bytes()
+            check(packed, f'"{path}"')
         except OSError as error:
-            raise file_error(error, f'cannot read "{self.path / segment.name}"') from None
+            if isinstance(error, FileNotFoundError):
+                self.remove(segment)
+            raise file_error(error, f'cannot read "{path}"') from None
+        except OperationalError:
+            self.remove(segment)
+            raise
+        return packed
 
     def remove(self, segment: Segment) -> None:
         """A segment waits no longer."""

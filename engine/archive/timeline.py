@@ -69,6 +69,10 @@ class Segment:
         """Names sort by time, so that a store can tell what is new."""
         return f"{self.until_us:020}-{self.after:020}-{self.last:020}"
 
+    def goes_further_than(self, other: Segment) -> bool:
+        """Whether it ends later, by position or, at the same, by time."""
+        return (self.last, self.until_us) > (other.last, other.until_us)
+
     @property
     def hour(self) -> str:
         """The folder in which it lies."""
@@ -186,7 +190,7 @@ class Timeline:
         for segment in self.segments(base.start):
             if segment.after > position:
                 break
-            if reached is None or (segment.last, segment.until_us) > (position, reached.until_us):
+            if reached is None or segment.goes_further_than(reached):
                 reached, position = segment, segment.last
         return reached
 

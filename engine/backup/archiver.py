@@ -36,6 +36,7 @@ from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from ..threads import start_thread
 from .base_backups import Backup
 from .companions import Companions
+from .relay import Relay
 from .shipping import Shipper
 from .sources import JournalSource, Source
 from .troubles import Troubles, log
@@ -86,6 +87,11 @@ class _Run:
     troubles: Troubles
     ended: threading.Event
 
+    @property
+    def relay(self) -> Relay:
+        """Who knows what the archive has."""
+        return self.shipper.relay
+
 
 class Archiver:
     """That of a database: `gateway.shared(Archiver)`. Safe for threads.
@@ -123,14 +129,14 @@ class Archiver:
             fields = {**fields, "location": objects.location, "timeline": new_name(now_us())}
         elif not wanted.location:
             fields = {**fields, "timeline": ""}
-        if "timeline" in fields and (run := self._run) is not None and not run.shipper.is_foreign:
+        if "timeline" in fields and (run := self._run) is not None and not run.relay.is_foreign:
             with suppress(Error):  # What the old store does not take now is given up.
                 run.shipper.flush(CLOSE_S)
         with self._gateway.write_lock:
             self._publish(replace(self._gateway.catalog.archive, **fields))
         if begins and (run := self._run) is not None:
             with self._backing_up, run.troubles.noted("base backup"):
-                if run.shipper.base is None:
+                if run.relay.base is None:
                     self._back_up(run)
             with suppress(Error):  # They tell of it themselves.
                 self._gateway.shared(Companions).back_up(is_whole=False)
@@ -190,16 +196,16 @@ class Archiver:
         run, settings = self._run, self._gateway.catalog.archive
         if run is None:
             return Status(settings.location, settings.timeline, error=self._failure)
-        coverage, base = run.shipper.coverage, run.shipper.base
-        tip = None if coverage is None else coverage.tip
+        coverage, base = run.relay.coverage, run.relay.base
+        tip = run.relay.tip
         return Status(
             settings.location,
             settings.timeline,
             is_sending=run.source.sends,
             position=0 if tip is None else tip.last,
             until_us=0 if tip is None else tip.until_us,
-            lag_s=run.shipper.lag_s,
-            waiting_bytes=run.shipper.spool.size_bytes,
+            lag_s=run.relay.lag_s,
+            waiting_bytes=run.relay.spool.size_bytes,
             backup_us=0 if base is None else base.end_us,
             gaps=sum(after > base.start for after, _ in coverage.spans) if coverage and base else 0,
             error=run.troubles.text,
@@ -282,7 +288,7 @@ class Archiver:
         while not run.ended.wait(LOOK_S):
             with run.troubles.noted("history"):
                 self._check_history(run)
-            if not run.source.sends or run.shipper.coverage is None or run.troubles.has("send"):
+            if not run.source.sends or run.relay.coverage is None or run.troubles.has("send"):
                 continue
             with run.troubles.noted("chores"):
                 self._do_chores(run)
@@ -294,14 +300,14 @@ class Archiver:
             pause_s = min(2 * pause_s, _PAUSE_MAX_S) if run.troubles.has("base backup") else LOOK_S
             next_try_s = time.monotonic() + pause_s - LOOK_S
             retention_s = self._gateway.catalog.archive.retention_s
-            state = run.shipper.base, retention_s, time.monotonic() // _EXPIRY_S
+            state = run.relay.base, retention_s, time.monotonic() // _EXPIRY_S
             if state != expired and run.source.sends:
                 with run.troubles.noted("retention"):
                     expire(run.timeline(), retention_s, now_us())
                     expired = state
 
     def _leave_foreign(self, run: _Run) -> None:
-        if run.shipper.is_foreign and run.source.sends:
+        if run.relay.is_foreign and run.source.sends:
             with self._backing_up:
                 if not run.ended.is_set():
                     self.configure(location=self._gateway.catalog.archive.location)
@@ -319,7 +325,7 @@ class Archiver:
             chore(run.timeline())
 
     def _is_due(self, run: _Run) -> bool:
-        base, coverage = run.shipper.base, run.shipper.coverage
+        base, coverage = run.relay.base, run.relay.coverage
         if run.ended.is_set() or coverage is None:
             return False
         if base is None or not coverage.goes_on_from(base.start):
@@ -336,7 +342,7 @@ class Archiver:
 
         self._do_chores(run)
         backup = Backup(self._gateway, run.source, run.shipper, run.timeline(), check)
-        run.shipper.base = base = backup.take(self._directory(), is_whole=is_whole)
+        run.relay.base = base = backup.take(self._directory(), is_whole=is_whole)
         return base
 
 

@@ -124,7 +124,9 @@ class Backup:
     def _has_log_from(self, position: int) -> bool:
         self._shipper.flush(_FLUSH_S)
         self._check()
-        return self._shipper.coverage is not None and self._shipper.coverage.goes_on_from(position)
+        return self._shipper.relay.coverage is not None and self._shipper.relay.coverage.goes_on_from(
+            position
+        )
 
     def _copy(self, store: ShardStore, directory: Path, name: str) -> ShardFile:
         for _ in range(_COPIES):

@@ -22,8 +22,8 @@ from ..catalog.store import CatalogStore
 from ..errors import DataError, OperationalError
 from ..storage.directory import SHARDS_NAME, file_error, sync_directory
 from ..storage.log_clock import CLOCK_LEAD_US, now_us
+from .relay import IDLE_S
 from .replaying import Replayed
-from .shipping import IDLE_S
 
 _WRONG_KEY = "F0000"
 

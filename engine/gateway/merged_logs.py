@@ -5,7 +5,7 @@ order of the times is that in which everything became visible. Catalogs wait in 
 logs.
 Promises: only what is durable is given out, and all that has an earlier time comes before it, also after a crash. What
 was not released is kept.
-Leaves to others: what becomes of the records (`backup/shipping.py`).
+Leaves to others: what becomes of the records (`backup/relay.py`).
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.archive.spool import Spool
 from duckraft.engine.archive.timeline import timelines
-from duckraft.engine.backup import archiver, base_backups, shipping
+from duckraft.engine.backup import archiver, base_backups, relay
 from duckraft.engine.backup.restoring import Target
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
@@ -166,7 +166,7 @@ def test_an_archive_that_was_emptied_is_filled_again(tmp_path: Path, monkeypatch
     with open_archived(tmp_path, TABLE, "INSERT INTO t VALUES (1)") as database:
         timeline = archiver_of(database).timeline()
         (tmp_path / "archive" / timeline.name).rename(tmp_path / "taken")
-        monkeypatch.setattr(shipping, "IDLE_S", 0.1)
+        monkeypatch.setattr(relay, "IDLE_S", 0.1)
         wait_for(timeline.base_ids)
     assert keys(tmp_path) == [1]
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.archive.timeline import timelines
-from duckraft.engine.backup import shipping
+from duckraft.engine.backup import relay, shipping
 from duckraft.engine.backup.restoring import Target
 from duckraft.engine.errors import Error
 from duckraft.engine.raft.state import Settings
@@ -27,7 +27,7 @@ def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Members
     monkeypatch.setattr(replica, "COMPACT_ENTRIES", 1)
     monkeypatch.setattr(replica, "_COMPACT_S", 0.1)
     monkeypatch.setattr(shipping, "INTERVAL_S", 0.05)
-    monkeypatch.setattr(shipping, "PATIENCE_S", 0.2)
+    monkeypatch.setattr(relay, "PATIENCE_S", 0.2)
     with Members(tmp_path) as members:
         members.primary().run("CREATE TABLE t (k BIGINT) SHARD BY HASH (k)")
         archiver_of(members.primary().database).configure(location=str(tmp_path / "archive"))

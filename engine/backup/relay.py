@@ -1,0 +1,195 @@
+"""The rules by which a node's log comes into the archive: `cut` brings it into the spool, `send` from there to the
+store.
+
+A node that is not the primary only looks what the archive has; what does not arrive there in time it keeps, since it
+may be the primary next. All that any node has is committed, so it does no harm if two send the same.
+Promises: the database's log is released only when the spool or the archive has it. A segment leaves the spool only when
+the archive has it, or when the database would have no room otherwise: that leaves a gap. Nothing is sent to an archive
+that ends with another history. `cut` never waits for the store.
+Leaves to others: threads (`shipping.py`), base backups, which make up for a gap (`archiver.py`).
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Sequence
+from itertools import chain
+
+from ..archive.coverage import Coverage
+from ..archive.objects import pack
+from ..archive.records import Encoder
+from ..archive.spool import Spool
+from ..archive.timeline import BaseBackup, Segment, Timeline
+from .forks import differs, last_marks, spooled
+from .sources import Source
+from .troubles import log
+
+IDLE_S = 60.0
+"""After so long an empty segment says that nothing has happened."""
+SEGMENT_BYTES = 16 << 20
+PATIENCE_S, PATIENCE_BYTES = 10.0, 128 << 20
+"""For how long, and for how much, another node waits for the primary to send."""
+
+FOREIGN = "the database has gone back behind the end of its archive, which needs a new timeline"
+
+
+class Relay:
+    """That of one node and timeline. Any thread may cut, one sends. Both raise errors.Error, and are called again.
+
+    clock_s: never goes back. coverage: what the archive is known to have; None until it was asked. base: its newest
+    base backup. is_foreign: it has what this database never had. is_leaving: the node stops, and sends what it has,
+    since the primary may have stopped before. last_cut: how far the log is in the spool or the archive.
+    """
+
+    def __init__(self, source: Source, spool: Spool, clock_s: Callable[[], float]) -> None:
+        self.coverage: Coverage | None = None
+        self.base: BaseBackup | None = None
+        self.is_foreign = self.is_leaving = False
+        self.spool = spool
+        self.last_cut = spool.newest or Segment(0, 0, 0)
+        self._source = source
+        self._clock_s = clock_s
+        self._looked_s = self._cut_s = self._whole_s = clock_s()
+        """When the store was asked, when a segment was cut, and when the archive had everything."""
+        self._times_s: dict[Segment, float] = {}
+        """When those were cut that wait."""
+        self._behind_s: float | None = None
+        """Since when a node that does not send has waited for the archive to get more."""
+        self._has_office = False
+        """Whether `coverage` is of the time since this node has had to send."""
+        self._is_ended = False
+        self._cutting = threading.Lock()
+        """Held while the source is read."""
+
+    @property
+    def tip(self) -> Segment | None:
+        """The segment that goes furthest of those that the archive is known to have."""
+        return None if (coverage := self.coverage) is None else coverage.tip
+
+    @property
+    def lag_s(self) -> float:
+        """For how long the archive may have lacked something; at most since the database was opened."""
+        return self._clock_s() - self._whole_s
+
+    def cut(self, *, even_empty: bool = False) -> None:
+        """Bring what is committed into the spool, unless that can be left to the primary."""
+        with self._cutting:
+            now_s = self._clock_s()
+            if self._is_ended or self._is_up_to_another(now_s):
+                return
+            even_empty = even_empty or (now_s - self._cut_s > IDLE_S and self._source.sends)
+            stretch = self._source.stretch(self.last_cut.last)
+            encoder, after, until_us = Encoder(), stretch.after, self.last_cut.until_us
+            for record in stretch.records:
+                encoder.add(record)
+                if record[1] > until_us:
+                    until_us = record[1]
+                if encoder.size_bytes >= SEGMENT_BYTES:
+                    self._keep(Segment(after, record[0], until_us), encoder.take(), self._cut_s)
+                    after = record[0]
+            if even_empty or not encoder.is_empty or after != stretch.after:
+                self._keep(
+                    Segment(after, stretch.last, max(until_us, stretch.until_us)), encoder.take(), now_s
+                )
+                self._source.release(stretch.last)
+            elif not self.spool.waiting:
+                self._whole_s = now_s
+
+    def send(self, timeline: Timeline) -> None:
+        """Empty the spool of what the archive has, and give it what it lacks and is this node's to send."""
+        sends = self._source.sends
+        if self.is_foreign:
+            return
+        # A store may charge for each question.
+        pause_s = IDLE_S if sends else PATIENCE_S if self._behind_s is None and self.base is not None else 0
+        if self.coverage is None or sends != self._has_office or self._clock_s() - self._looked_s >= pause_s:
+            self._look(timeline, sends=sends)
+        for segment in self.spool.waiting:
+            coverage = self.coverage
+            if coverage is None or self._is_ended:
+                return
+            is_newest = coverage.tip is None or segment.goes_further_than(coverage.tip)
+            if is_newest and not (sends or self.is_leaving):
+                return
+            if is_newest or not coverage.has(segment.after, segment.last):
+                self._put(timeline, segment)
+                self.coverage = coverage.with_segments([segment])
+            if self._is_ended:  # While it hung at the store, the database may have been opened again.
+                return
+            self._whole_s = max(self._whole_s, self._times_s.get(segment, 0.0))
+            self._remove(segment)
+
+    def end(self) -> None:
+        """Return when the source is read no more. Who sends may still hang at the store."""
+        with self._cutting:
+            self._is_ended = True
+
+    def _is_up_to_another(self, now_s: float) -> bool:
+        """Pass over what the archive has; whether the rest can be left to the primary for now."""
+        if (tip := self.tip) is not None and tip.last > self.last_cut.last:
+            self.last_cut = Segment(tip.after, tip.last, max(tip.until_us, self.last_cut.until_us))
+            self._source.release(tip.last)
+            self._behind_s, self._whole_s = None, max(self._whole_s, self._looked_s)
+        if self._source.sends or self.is_leaving:
+            return False
+        waiting_bytes = self._source.waiting_bytes(self.last_cut.last)
+        if not waiting_bytes and not self.spool.waiting:
+            self._behind_s, self._whole_s = None, now_s
+            return True
+        if self._behind_s is None:
+            self._behind_s = now_s
+        return now_s - self._behind_s < PATIENCE_S and waiting_bytes < PATIENCE_BYTES
+
+    def _keep(self, segment: Segment, data: bytes, whole_s: float) -> None:
+        while self.spool.is_too_large and (waiting := self.spool.waiting):
+            self._remove(waiting[0])
+            log.warning("no room for the log up to position %d: the archive gets a gap", waiting[0].last)
+        self._times_s[segment] = whole_s
+        try:
+            self.spool.add(segment, pack(data))
+        except BaseException:
+            del self._times_s[segment]
+            raise
+        self.last_cut, self._cut_s = segment, whole_s
+
+    def _remove(self, segment: Segment) -> None:
+        self.spool.remove(segment)
+        self._times_s.pop(segment, None)
+
+    def _put(self, timeline: Timeline, segment: Segment) -> None:
+        timeline.objects.put_packed(timeline.key(segment), self.spool.read(segment))
+
+    def _look(self, timeline: Timeline, *, sends: bool) -> None:
+        """Ask the archive what it has: all that matters when this node begins to send, else what is new."""
+        now_s, ids, known = self._clock_s(), timeline.base_ids(), self.base
+        base = known if known is not None and ids[-1:] == [known.id] else timeline.newest_base()
+        is_emptied = known is not None and base is None
+        if self.coverage is None or self.coverage.tip is None or is_emptied or sends != self._has_office:
+            starts = [one.after for one in self.spool.waiting[:1]] + [base.start if base else 0]
+            segments = timeline.segments(min(starts))
+            if self.coverage is None and not self._is_own(timeline, segments):
+                return
+            coverage = Coverage().with_segments(segments)
+        else:
+            coverage = self.coverage.with_segments(timeline.newer_than(self.coverage.tip))
+        if coverage.tip is not None:
+            self._source.pass_by(coverage.tip.until_us)
+        if self.base is known:  # Else one was taken meanwhile.
+            self.base = base
+        self.coverage, self._has_office, self._looked_s = coverage, sends, now_s
+
+    def _is_own(self, timeline: Timeline, segments: Sequence[Segment]) -> bool:
+        """Whether the archive is known to end with this database's log. A node that is behind cannot tell yet."""
+        first = min([self.last_cut.last, *(one.after for one in self.spool.waiting[:1])])
+        theirs = last_marks(timeline, segments, first)
+        with self._cutting:
+            if self._is_ended:
+                return False
+            rest = self._source.stretch(self.last_cut.last)
+            is_behind = rest.last < max(theirs, default=0)
+            self.is_foreign = (is_behind and rest.until_us > 0) or any(
+                differs(theirs, one) for one in chain(spooled(self.spool, theirs), [rest])
+            )
+        if self.is_foreign:
+            log.warning(FOREIGN)
+        return not is_behind and not self.is_foreign
