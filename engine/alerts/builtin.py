@@ -140,7 +140,8 @@ OF_ALL: tuple[AlertRule, ...] = (
     ),
     AlertRule(
         "long_statement",
-        "(SELECT max(epoch(now() - statement_at)) FROM duckraft.all_sessions WHERE state = 'active') > 900",
+        "(SELECT max(epoch(now() - statement_at)) FROM duckraft.all_sessions WHERE state = 'active'"
+        " AND NOT regexp_matches(statement, '(?i)^\\W*subscribe')) > 900",
         1 * _MIN,
         Level.WARNING,
         "a statement has been running for {value} s",
