@@ -10,6 +10,7 @@ from functools import partial
 import click
 
 from . import (
+    archive,
     groups,
     memtable,
     raft,
@@ -94,6 +95,12 @@ _add(
     "The home database and its groups, restored to one time although their clocks differ and jump.",
     restoring.Simulation,
     restoring.Bug,
+)
+_add(
+    "archive",
+    "A cluster's log on its way into a store, with failovers, crashes, outages, lost answers and steps back in time.",
+    archive.Simulation,
+    archive.Bug,
 )
 
 if __name__ == "__main__":
