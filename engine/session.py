@@ -38,6 +38,7 @@ from .running.permitting import permission
 from .running.reading import queries
 from .running.settings import keep
 from .sql import nesting
+from .sql.classify import UNRESERVED_LISTS
 from .sql.dialect import Dialect
 from .sql.statement import Statement
 from .storage import duck
@@ -62,8 +63,9 @@ _ASKS = re.compile(r"(?i)current_s(?:chemas|etting)")
 """What may ask for something that DuckDB's connections have otherwise than the session."""
 _NAMES_BY_STRING = re.compile(
     r"(?i)\s*(?:create|drop|alter|insert|update|delete|copy|truncate)\s[a-z\s]{0,40}+'"
+    rf"|\s*show\s+(?:{'|'.join(UNRESERVED_LISTS)})\b"
 )
-"""What may write the name of its table as a string, which DuckDB takes."""
+"""What may write the name of its table as a string, which DuckDB takes, or as the word of a list."""
 _ASKS_WITHIN = 20_000
 """Behind so many characters there are only values."""
 

@@ -25,8 +25,10 @@ def test_the_first_commands_and_then_the_python_run_on_one_database(tmp_path: Pa
         r"^```sh\n(printf .*?)^```\n\n```text\n(.*?)^```$", README, re.MULTILINE | re.DOTALL
     )
     commands, printed = first
-    shell = f'set -e; duckraft() {{ "{sys.executable}" -m duckraft.shell "$@"; }}\n{commands}'
-    assert run(tmp_path, "bash", "-c", shell) == printed
+    shell = f'set -e; duckraft() {{ "{sys.executable}" -m duckraft.shell "$@"; }}\n'
+    assert run(tmp_path, "bash", "-c", shell + commands) == printed
+    (dropping,) = re.findall(r'^```sh\n(duckraft shop -c "SET GLOBAL archive.*?)^```$', README, re.M | re.S)
+    run(tmp_path, "bash", "-c", shell + dropping)
     (python,) = re.findall(r"^```python\n(.*?)^```$", README, re.MULTILINE | re.DOTALL)
     assert run(tmp_path, sys.executable, "-c", python) == "(2,)\n"
 

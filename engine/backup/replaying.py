@@ -25,6 +25,7 @@ from ..storage import duck, interruption, operations, settings
 from ..storage.directory import DataDirectory
 from ..transactions.store import CHECKPOINT_BYTES
 from .base_backups import fetch
+from .troubles import log
 
 TOGETHER = 256
 TOGETHER_BYTES = 16 << 20
@@ -68,8 +69,8 @@ class Replayed:
             undo.pop_all()
             undo.callback(gateway.close)
             for file in base.files:
-                if (log := gateway.shard_files.open_log(file.number, create=True)) is not None:
-                    log.close()
+                if (made := gateway.shard_files.open_log(file.number, create=True)) is not None:
+                    made.close()
             attach_shards(gateway, directory)
             for one in gateway.transactions.stores.values():
                 one.begin_log_anew()
@@ -137,8 +138,10 @@ class Replayed:
         except Error as error:
             if error.sqlstate[:2] in ("53", "57", "58"):  # No room, cancelled, the disk.
                 raise
+            # DuckDB's message may have values, which are not for everybody who may restore.
+            log.error("position %d cannot be run again: %s", commit.position, error.message)
             raise LogDamagedError(
-                f"the commit at position {commit.position} cannot be run again on shard {number}: {error.message}",
+                f"the commit at position {commit.position} cannot be run again on shard {number} ({error.sqlstate})",
                 hint="Restore to a moment before it, or from a later base backup.",
             ) from error
 

@@ -16,7 +16,7 @@ from ..errors import Error
 from ..gateway.home import HOME
 from ..running.configuring import kept
 from ..running.context import Context
-from ..sql.classify import StatementKind, classify
+from ..sql.classify import UNRESERVED_LISTS, StatementKind, classify
 from ..sql.dialect import Dialect
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind, Lexeme, significant
@@ -163,6 +163,10 @@ class Resolver:
         lexemes = significant(sql[: _without_rows(sql)])
         if not lexemes:
             return []
+        if self._shows_table(lexemes):
+            describe = f"DESCRIBE {lexemes[1].text}"
+            text = edited(describe, self._edits(describe, only_names=only_names))
+            return [Edit(lexemes[0].start, lexemes[1].end, text)]
         head = head_of(lexemes)
         found = references(lexemes, head.rest, has_columns=head.has_columns)
         edits: list[Edit] = []
@@ -178,6 +182,19 @@ class Resolver:
             edits += list(self._names_of_columns(sql, found.items, edits))
         case = values.get("preserve_identifier_case")
         return edits if case is None else [*_in_case(lexemes, case.text, edits), *edits]
+
+    def _shows_table(self, lexemes: list[Lexeme]) -> bool:
+        """Whether it is the SHOW of a list that gives way to a table or view of its name, and there is one."""
+        words = [lexeme.upper for lexeme in lexemes[:4] if lexeme.text != ";"]
+        if len(words) != 2 or words[0] != "SHOW" or words[1] not in UNRESERVED_LISTS:
+            return False
+        # First by what this node knows: the lists are wanted, too, when no primary answers.
+        name, catalog = words[1].lower(), self._context.gateway.catalog
+        named = (one.name.lower() for one in (*catalog.listed_tables(), *catalog.definitions))
+        if name not in {*named, *self._context.temporaries}:
+            return False
+        self._has_names = True
+        return not self.undefined([name])
 
     def _of_names(self, lexemes: list[Lexeme], path: SearchPath, head: Head, found: References) -> list[Edit]:
         if not (found.names or head.used or head.made):

@@ -34,7 +34,7 @@ Some have other names, too, or only another one:
 {}
 
 These words are reserved. Of a table of yours that is called like one, `DESCRIBE` tells the columns, or `SHOW` with its
-name in double quotes.
+name in double quotes. Only `ARCHIVE`, `BACKUPS`, `CERTIFICATES`, `COMMITS` and `STANDBY` give way to such a table.
 """
 
 _ELSEWHERE = {"Sharding", "Locks", "Transactions"}

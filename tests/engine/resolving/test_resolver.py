@@ -11,10 +11,11 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
+from duckraft.engine.sql.classify import UNRESERVED_LISTS
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import two_nodes
 
@@ -128,3 +129,14 @@ def test_what_is_duckrafts_own_is_neither_searched_nor_renamed(session: Session,
     session.execute("CREATE TABLE t AS SELECT 1 AS x")
     assert error_of(session, sql).sqlstate in ("3F000", "42501")
     assert rows(session, "FROM t") == [(1,)]
+
+
+@pytest.mark.parametrize("name", UNRESERVED_LISTS)
+def test_show_describes_a_table_that_is_called_like_a_later_list(session: Session, name: str) -> None:
+    run(session, f"CREATE SCHEMA other; CREATE TABLE other.{name} (mine INTEGER)")
+    with suppress(OperationalError):  # There is no archive.
+        assert "column_name" not in [column.name for column in session.execute(f"SHOW {name}").columns]
+    run(session, "USE other")
+    assert [row[0] for row in rows(session, f"SHOW {name};")] == ["mine"]
+    run(session, f"USE main; CREATE VIEW {name} AS SELECT 1 AS ours")
+    assert [row[0] for row in rows(session, f"show {name.lower()}")] == ["ours"]
