@@ -40,6 +40,7 @@ from . import (
     wire,
     write,
 )
+from .archive import run as archive_run
 from .tpch import clustered as tpch_clustered
 from .tpch import data
 from .tpch import grouped as tpch_grouped
@@ -498,6 +499,20 @@ def grow_command(context: click.Context, megabytes: int, pause: float) -> None:
 def consistent_command(context: click.Context, rows: int) -> None:
     """Give a table that is sharded by consistent hash a fifth shard."""
     context.exit(0 if reshard.consistent(rows) else 1)
+
+
+@main.command("archive")
+@click.argument("parts", nargs=-1, type=click.Choice(archive_run.PARTS))
+@click.option("--runs", default=7, show_default=True, type=click.IntRange(min=1), help="Turns of each side.")
+@click.option("--seconds", default=2.0, show_default=True, help="How long a turn is timed.")
+@click.option("--megabytes", default=1000, show_default=True, type=click.IntRange(min=1), help="Of `large`.")
+@click.option("--rounds", default=3, show_default=True, type=click.IntRange(min=1), help="Of `loss`.")
+@click.pass_context
+def archive_command(
+    context: click.Context, parts: tuple[str, ...], runs: int, seconds: float, megabytes: int, rounds: int
+) -> None:
+    """What an archive costs writes, how long backups and restores take, and what is lost with all nodes."""
+    context.exit(0 if archive_run.run(parts or archive_run.PARTS, runs, seconds, megabytes, rounds) else 1)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,130 @@
+"""What archiving into a directory costs: the same writes to the same database with an archive and without, in turn.
+
+The archive works a second behind the writes. So each turn runs for that long before it is timed, and the next one waits
+until the archive has caught up: a turn pays for as much archiving as it causes. The lag at its end shows that it does.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+import statistics
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+import click
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.session import Session
+from duckraft.proxy.client import connect_remote
+from tests.bench import accounts
+from tests.bench.sessions import Work, all_at_once
+from tests.cluster.processes import PATIENCE_S
+
+from .using import Ask, catch_up, three_nodes
+
+RATIO_GOAL = 0.95
+_LEAD_IN_S = 1.0
+_ACCOUNTS, _TELLERS = 10_000, 6
+_LOAD_ROWS = 100_000
+
+
+def inserts(folder: Path, runs: int, seconds: float) -> bool:
+    """Single rows into an embedded database, by one session."""
+    with Database.open(folder / "data") as database, database.session() as session:
+        keys = itertools.count()
+
+        def ask(sql: str) -> list[tuple[object, ...]]:
+            return session.execute(sql).fetchall()
+
+        def insert() -> None:
+            key = next(keys)
+            session.execute("INSERT INTO account VALUES (?, ?, ?)", [key, f"owner {key}", key % 1000])
+
+        anew = partial(_anew, ask, "account", accounts.DEFINITION)
+        return _compare("single inserts, embedded", ask, anew, [insert], folder, runs, seconds)
+
+
+def loads(folder: Path, runs: int, seconds: float) -> bool:
+    """One file of Parquet after the other into an embedded database."""
+    with Database.open(folder / "data") as database, database.session() as session:
+
+        def ask(sql: str) -> list[tuple[object, ...]]:
+            return session.execute(sql).fetchall()
+
+        file = folder / "rows.parquet"
+        columns = "i AS id, md5(i::VARCHAR) AS text, (hash(i) % 10000) / 100 AS amount"
+        ask(f"COPY (SELECT {columns} FROM range({_LOAD_ROWS}) r(i)) TO '{file}'")
+        anew = partial(_anew, ask, "loaded", "CREATE TABLE loaded (id BIGINT, text VARCHAR, amount DOUBLE)")
+        load = partial(ask, f"COPY loaded FROM '{file}'")
+        return _compare(f"loads of {_LOAD_ROWS:,} rows, embedded", ask, anew, [load], folder, runs, seconds)
+
+
+def transfers(folder: Path, runs: int, seconds: float) -> bool:
+    """Transactions that move money between two accounts, at all nodes of a cluster."""
+    with three_nodes(folder) as cluster, ExitStack() as stack:
+        ask = cluster.primary().ask
+        accounts.fill(ask, f"{accounts.DEFINITION} SHARD BY HASH (id)", _ACCOUNTS)
+        works = []
+        for number, node in zip(range(_TELLERS), itertools.cycle(cluster.nodes.values())):
+            remote = stack.enter_context(connect_remote(node.place.url_for(PATIENCE_S)))
+            works.append(partial(_transfer, stack.enter_context(remote.session()), random.Random(number)))
+        what = f"transfers, {_TELLERS} clients of three nodes"
+        return _compare(what, ask, partial(ask, "CHECKPOINT"), works, folder, runs, seconds)
+
+
+def _anew(ask: Ask, table: str, definition: str) -> None:
+    ask(f"DROP TABLE IF EXISTS {table}")
+    ask(f"{definition} SHARD BY HASH (id)")
+    ask("CHECKPOINT")
+
+
+def _transfer(session: Session, chance: random.Random) -> None:
+    pair = sorted(chance.sample(range(_ACCOUNTS), 2))
+    while True:
+        try:
+            session.execute("BEGIN")
+            for key, amount in zip(pair, (-1, 1), strict=True):
+                session.execute("UPDATE account SET balance = balance + ? WHERE id = ?", [amount, key])
+            session.execute("COMMIT")
+            return
+        except Error as error:
+            if not error.retryable:
+                raise
+            session.execute("ROLLBACK")
+
+
+def _compare(
+    what: str,
+    ask: Ask,
+    prepare: Callable[[], object],
+    works: Sequence[Work],
+    folder: Path,
+    runs: int,
+    seconds: float,
+) -> bool:
+    """Print the medians of the rates, and return whether their ratio is within the goal."""
+    rates: dict[bool, list[float]] = {False: [], True: []}
+    lags_s = []
+    for run in range(runs):
+        for is_on in (False, True) if run % 2 else (True, False):
+            prepare()
+            if is_on:
+                ask(f"SET GLOBAL archive = '{folder / 'archive' / str(run)}'")
+            all_at_once(works, None, _LEAD_IN_S)
+            rates[is_on].append(all_at_once(works, None, seconds).rate)
+            if is_on:
+                lags_s.append(ask("SELECT lag_s FROM duckraft.archive")[0][0])
+                catch_up(ask)
+                ask("RESET GLOBAL archive")
+    click.echo(f"{what}; a second, median of {runs} turns of {seconds:g} s:")
+    for name, found in (("without", rates[False]), ("with", rates[True])):
+        click.echo(f"  {name:<8}{statistics.median(found):9.1f}   ({min(found):.1f} to {max(found):.1f})")
+    ratio = statistics.median(rates[True]) / statistics.median(rates[False])
+    click.echo(
+        f"  ratio {ratio:.3f}, goal {RATIO_GOAL}; the archive was behind by {max(lags_s):.1f} s at most\n"
+    )
+    return ratio >= RATIO_GOAL
