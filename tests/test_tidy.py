@@ -28,6 +28,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/access/test_long_inserts.py",
     "tests/engine/access/test_names_of_files.py",
     "tests/engine/admin/test_surfaces.py",
+    "tests/engine/backup/test_faults.py",
     "tests/engine/gateway/test_every_setting.py",
     "tests/engine/pg_catalog/test_clients.py",
     "tests/engine/pg_catalog/test_relations.py",

@@ -39,7 +39,7 @@ class DirectoryStore:
 
     def create(self) -> None:
         with self._failing("cannot make", ""):
-            _make_folder(self._root)
+            _make_folder(self._root, Path(self._root.anchor))
             write_durably(self._root / MARK, b"", 0o600)
             sync_directory(self._root)
 
@@ -52,7 +52,7 @@ class DirectoryStore:
             try:
                 write_durably(new, content, 0o600)
                 with self._folders:
-                    _make_folder(path.parent)
+                    _make_folder(path.parent, self._root)
                     new.replace(path)
             except BaseException:
                 with suppress(OSError):
@@ -131,9 +131,9 @@ class DirectoryStore:
             raise found from None
 
 
-def _make_folder(path: Path) -> None:
-    """With those above it, durably."""
-    if not path.is_dir():
-        _make_folder(path.parent)
+def _make_folder(path: Path, within: Path) -> None:
+    """Durably, with those between it and another one, which is never made."""
+    if path != within and not path.is_dir():
+        _make_folder(path.parent, within)
         path.mkdir(0o700, exist_ok=True)
         sync_directory(path.parent)

@@ -58,6 +58,15 @@ def test_a_disk_that_is_not_mounted_is_no_empty_archive(
     assert list(root.parent.rglob("*")) == [root] * is_mount_point
 
 
+def test_a_directory_that_goes_during_a_write_is_not_made_anew(
+    root: Path, objects: Objects, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(os, "fsync", lambda descriptor: shutil.rmtree(root, ignore_errors=True))
+    with pytest.raises(OperationalError, match="cannot write"):
+        objects.put("1/c", b"")
+    assert not root.exists()
+
+
 def test_a_full_disk_leaves_what_was_there_and_nothing_else(
     root: Path, objects: Objects, monkeypatch: pytest.MonkeyPatch
 ) -> None:

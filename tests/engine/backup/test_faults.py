@@ -1,0 +1,322 @@
+"""A store that is away, hangs, is full or has been damaged: nobody is stopped, it is told, and no restore is wrong."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, closing, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.archive.directory_store import DirectoryStore
+from duckraft.engine.archive.objects import Objects
+from duckraft.engine.backup import archiver, shipping
+from duckraft.engine.backup.archiver import Archiver
+from duckraft.engine.backup.restoring import LATEST, Target, choose, restore
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.storage.log_clock import now_us
+from tests.cluster.disks import Disk, can_mount
+from tests.engine.archive.seaweed import seaweed, use_made_up_credentials
+from tests.engine.coordination.patience import PATIENCE_S, until
+
+pytestmark = pytest.mark.timed
+
+ROWS = "SELECT * FROM t ORDER BY id"
+
+
+@pytest.fixture(autouse=True)
+def _hurry(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shipping, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(archiver, "LOOK_S", 0.1)
+    monkeypatch.setattr(archiver, "CLOSE_S", 0.2)
+
+
+class Shop:
+    """A database with an archive, and what it has had at some moments."""
+
+    def __init__(self, folder: Path, location: str) -> None:
+        self.folder, self.location = folder, location
+        self.moments: dict[int, object] = {}
+        self._turns = itertools.count()
+        self.database = Database.open(folder / "data", shards=2, threads=1)
+        self.ask("CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER) SHARD BY HASH (id)")
+        self.archiver.configure(location=location)
+
+    @property
+    def archiver(self) -> Archiver:
+        return self.database.gateway.shared(Archiver)
+
+    def ask(self, sql: str) -> list[tuple[object, ...]]:
+        with self.database.session() as session:
+            return session.execute(sql).fetchall()
+
+    def work(self) -> None:
+        """Change rows and the table, and let the logs be cut."""
+        turn = next(self._turns)
+        self.ask(f"INSERT INTO t (id, n) SELECT range + {10 * turn}, 0 FROM range(10)")
+        self.ask(f"ALTER TABLE t ADD COLUMN c{turn} INTEGER DEFAULT {turn}")
+        self.ask("UPDATE t SET n = n + 1")
+        self.ask("CHECKPOINT")
+        self.note()
+
+    def note(self) -> None:
+        self.moments[now_us()] = self.ask(ROWS)
+
+    def restart(self, meanwhile: Callable[[], object] = lambda: None) -> None:
+        self.database.close()
+        meanwhile()
+        self.database = Database.open(self.folder / "data", threads=1)
+
+    def restored(self, target: Target = LATEST) -> list[tuple[object, ...]]:
+        path = self.folder / "restored"
+        restore(*choose(Objects.open(self.location), target), path, target, threads=1)
+        with Database.open(path, threads=1) as database, database.session() as session:
+            rows = session.execute(ROWS).fetchall()
+        shutil.rmtree(path)
+        return rows
+
+    def check(self) -> None:
+        """The archive catches up by itself, and has every moment."""
+        last_us = now_us()
+        self.work()
+        until(lambda: (status := self.archiver.status()).until_us > last_us and not status.error)
+        self.archiver.flush()
+        assert self.archiver.status().gaps == 0
+        assert {time_us: self.restored(Target(time_us)) for time_us in self.moments} == self.moments
+
+    def close(self) -> None:
+        self.database.close()
+
+
+@dataclass(frozen=True)
+class Fault:
+    """told: what the status says meanwhile; empty if only the lag grows."""
+
+    location: str
+    lasting: Callable[[], AbstractContextManager[object]]
+    told: str
+
+
+@contextmanager
+def between(begin: Callable[[], object], end: Callable[[], object]) -> Iterator[None]:
+    begin()
+    try:
+        yield
+    finally:
+        end()
+
+
+@contextmanager
+def hanging(part: str) -> Iterator[threading.Event]:
+    """As a directory on a network does: writes of keys with this part wait. Gives whether one has come."""
+    reached, over, write = threading.Event(), threading.Event(), DirectoryStore.write
+
+    def wait_and_write(store: DirectoryStore, key: str, content: bytes) -> None:
+        if part in key:
+            reached.set()
+            over.wait()
+        write(store, key, content)
+
+    with pytest.MonkeyPatch.context() as patch, between(over.clear, over.set):
+        patch.setattr(DirectoryStore, "write", wait_and_write)
+        yield reached
+
+
+def unmounted(root: Path) -> AbstractContextManager[None]:
+    away = root.with_name("away")
+    return between(partial(root.rename, away), partial(away.rename, root))
+
+
+@pytest.fixture(params=["unmounted", "full", "silent S3"])
+def fault(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Fault]:
+    root = tmp_path / "archive"
+    if request.param == "unmounted":
+        yield Fault(str(root), partial(unmounted, root), "there is no archive in")
+    elif request.param == "full":
+        if not can_mount():
+            pytest.skip("no small disk can be mounted here")
+        with closing(Disk(root, "16m")) as disk:
+            yield Fault(str(disk.seen_from_here), partial(between, disk.fill, disk.free), "No space left")
+    else:
+        use_made_up_credentials(monkeypatch)
+        with seaweed(tmp_path) as s3:
+            stop, go_on = (partial(s3.process.send_signal, one) for one in (signal.SIGSTOP, signal.SIGCONT))
+            yield Fault(s3.location("shop"), partial(between, stop, go_on), "")
+
+
+@pytest.fixture
+def shop(tmp_path: Path) -> Iterator[Shop]:
+    with closing(Shop(tmp_path, str(tmp_path / "archive"))) as shop:
+        yield shop
+
+
+def test_work_and_a_restart_go_on_without_the_store_and_it_gets_every_moment(
+    tmp_path: Path, fault: Fault
+) -> None:
+    def is_told() -> bool:
+        status = shop.archiver.status()
+        return fault.told in status.error and status.lag_s > 0.2 and status.waiting_bytes > 0
+
+    with closing(Shop(tmp_path, fault.location)) as shop:
+        with fault.lasting():
+            shop.work()
+            until(is_told)
+            with pytest.raises(Error, match=f"{fault.told}|latest commits"):
+                shop.archiver.flush(0.1)
+            shop.restart()
+            shop.work()
+            until(is_told)
+        shop.check()
+
+
+def test_a_kill_while_the_store_is_away_loses_nothing(shop: Shop) -> None:
+    script = """if True:
+        import os, signal, sys
+        from duckraft.engine.database import Database
+        session = Database.open(sys.argv[1], threads=1).session()
+        for sql in sys.argv[2:]:
+            session.execute(sql)
+        os.kill(os.getpid(), signal.SIGKILL)"""
+    statements = [
+        "UPDATE t SET n = 7",
+        "CHECKPOINT",
+        "ALTER TABLE t ADD k TEXT",
+        "DELETE FROM t WHERE id < 5",
+    ]
+    command = [sys.executable, "-c", script, str(shop.folder / "data"), *statements]
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    with unmounted(Path(shop.location)):
+        shop.work()
+        shop.restart(partial(subprocess.run, command, env=environment, timeout=PATIENCE_S))
+        assert shop.ask("SELECT count(*), min(n), min(k) FROM t") == [(5, 7, None)]
+        shop.note()
+    shop.check()
+
+
+def test_a_base_backup_that_hangs_gives_way_to_checkpoints_and_ends_right(shop: Shop) -> None:
+    shop.work()
+    with ThreadPoolExecutor(1) as pool, hanging("/blocks/") as reached:
+        backup = pool.submit(shop.archiver.back_up)
+        assert reached.wait(PATIENCE_S)
+        shop.work()
+        began_us = now_us()
+    assert min(file.position for file in backup.result().files if file.number >= 0) > began_us
+    shop.check()
+
+
+def test_a_base_backup_that_hangs_stops_no_closing(shop: Shop) -> None:
+    shop.work()
+    with hanging("/blocks/") as reached:
+        shop.archiver.configure(backup_interval_s=0.01)
+        assert reached.wait(PATIENCE_S)
+        shop.archiver.configure(backup_interval_s=3600)
+        shop.ask("UPDATE t SET n = 7")
+        shop.note()
+        shop.restart()
+    shop.check()
+
+
+def test_a_disk_that_others_fill_does_not_cost_the_little_that_waits(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    usage = shutil.disk_usage(shop.folder)._replace(free=0)
+    with unmounted(Path(shop.location)):
+        shop.work()
+        until(lambda: "there is no archive" in shop.archiver.status().error)
+        with monkeypatch.context() as patch:
+            patch.setattr(shutil, "disk_usage", lambda path: usage)
+            with pytest.raises(Error, match="there is no archive"):
+                shop.archiver.flush()
+    shop.check()
+
+
+@pytest.mark.parametrize("how", ["damaged", "missing"])
+def test_a_harmed_segment_of_the_spool_is_a_gap_and_keeps_nothing_else_back(shop: Shop, how: str) -> None:
+    def harm_the_largest() -> None:
+        path = max(shop.folder.glob("data/archive/[0-9]*/[0-9]*"), key=lambda each: each.stat().st_size)
+        harm(how, path, path)
+
+    with unmounted(Path(shop.location)):
+        shop.work()
+        shop.restart(harm_the_largest)
+        harmed_us = now_us()
+    until(lambda: shop.archiver.status().backup_us > harmed_us)
+    with pytest.raises(Error, match="does not have"):
+        shop.restored(Target(shop.moments.popitem()[0]))
+    shop.check()
+
+
+def files_of(shop: Shop, part: str) -> list[Path]:
+    return sorted(path for path in Path(shop.location).glob(f"*/{part}/**/*") if path.is_file())
+
+
+def harm(how: str, path: Path, other: Path) -> None:
+    if how == "missing":
+        path.unlink()
+    else:
+        path.write_bytes(other.read_bytes() if how == "swapped" else path.read_bytes()[:-1])
+
+
+@pytest.mark.parametrize("part", ["bases", "blocks", "log"])
+def test_what_is_damaged_missing_or_swapped_is_named_and_nothing_is_restored(shop: Shop, part: str) -> None:
+    shop.work()
+    needed = shop.archiver.flush().name
+    shop.work()
+    shop.archiver.flush()
+    shop.close()
+    files = files_of(shop, part)
+    path = next(each for each in files if part != "log" or each.name == needed)
+    content = path.read_bytes()
+    for how in ("damaged", "swapped", "missing"):
+        harm(how, path, files_of(shop, "log")[0])
+        with pytest.raises(Error) as caught:
+            shop.restored()
+        named = {"bases": "has no base backup", "log": "has a gap"} if how == "missing" else {}
+        assert named.get(part, str(path.relative_to(shop.location))) in caught.value.message
+        assert not (shop.folder / "restored").exists()
+    path.write_bytes(content)
+    assert shop.restored() == shop.moments[max(shop.moments)]
+
+
+@pytest.mark.parametrize("damaged", [0, 1])
+def test_a_damaged_manifest_costs_only_its_own_backup(shop: Shop, damaged: int) -> None:
+    shop.archiver.back_up()
+    shop.work()
+    path = files_of(shop, "bases")[damaged]
+    shop.restart(partial(harm, "damaged", path, path))
+    shop.archiver.back_up()
+    shop.check()
+
+
+def test_a_backup_does_not_build_on_a_piece_that_has_gone(shop: Shop) -> None:
+    for path in files_of(shop, "blocks"):
+        path.unlink()
+    shop.archiver.back_up()
+    shop.check()
+
+
+def test_a_backup_that_fails_leaves_the_room_to_the_log(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    write = DirectoryStore.write
+
+    def fail_late(store: DirectoryStore, key: str, content: bytes) -> None:
+        if "/blocks/" in key and key.endswith("/2"):
+            raise Error("full")
+        write(store, key, content)
+
+    shop.work()
+    before = files_of(shop, "blocks")
+    monkeypatch.setattr(DirectoryStore, "write", fail_late)
+    with pytest.raises(Error, match="full"):
+        shop.archiver.back_up()
+    assert files_of(shop, "blocks") == before
