@@ -111,7 +111,7 @@ def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> No
         objects.delete(_keys(objects, f"{other.name}/{BASES}"))
         for key in _keys(objects, other.name):
             if key != mark:
-                _remove(objects, key)
+                remove(objects, key)
         objects.delete([mark])
 
 
@@ -140,7 +140,7 @@ def _keys(objects: Objects, folder: str) -> list[str]:
     return [f"{folder}/{name}" for name in objects.names(folder)]
 
 
-def _remove(objects: Objects, key: str) -> None:
+def remove(objects: Objects, key: str) -> None:
     """An object, or a folder with all below it, such as the archives of a cluster's groups."""
     below = _keys(objects, key)
     if not below or key.split("/")[-2] in (
@@ -150,4 +150,4 @@ def _remove(objects: Objects, key: str) -> None:
         objects.delete(below or [key])
     else:
         for each in below:
-            _remove(objects, each)
+            remove(objects, each)
