@@ -38,8 +38,8 @@ from .running.permitting import permission
 from .running.reading import queries
 from .running.settings import keep
 from .sql import nesting
-from .sql.classify import UNRESERVED_LISTS
 from .sql.dialect import Dialect
+from .sql.shown_list import UNRESERVED_LISTS
 from .sql.statement import Statement
 from .storage import duck
 from .storage.interruption import Running

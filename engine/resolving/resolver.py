@@ -16,13 +16,14 @@ from ..errors import Error
 from ..gateway.home import HOME
 from ..running.configuring import kept
 from ..running.context import Context
-from ..sql.classify import UNRESERVED_LISTS, StatementKind, classify
+from ..sql.classify import StatementKind, classify
 from ..sql.dialect import Dialect
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind, Lexeme, significant
 from ..sql.names import folded
 from ..sql.references import References, Sort, references
 from ..sql.search_path import MAIN, SearchPath
+from ..sql.shown_list import UNRESERVED_LISTS
 from ..sql.statement import Statement
 from ..sql.target import start_of_target
 from ..storage import duck

@@ -10,6 +10,9 @@ from .lexer import significant
 from .names import name_at
 from .statement import Statement
 
+UNRESERVED_LISTS = ("ARCHIVE", "BACKUPS", "CERTIFICATES", "COMMITS", "STANDBY")
+"""Where a table has one of these names, SHOW describes that, as it did before there were these lists."""
+
 
 @dataclass(frozen=True, slots=True)
 class ShownList:

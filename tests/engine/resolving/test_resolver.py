@@ -15,7 +15,7 @@ from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
-from duckraft.engine.sql.classify import UNRESERVED_LISTS
+from duckraft.engine.sql.shown_list import UNRESERVED_LISTS
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import two_nodes
 
