@@ -127,6 +127,6 @@ def _tell(done: Restoration, took_s: float, *, follows: bool) -> None:
         ("As a cluster on this machine:", f"duckraft cluster up --nodes 3 --from {place}"),
         ("As the first node of any other:", f"duckraft start --name n1 --data DIR --from {place}"),
     ]
-    if home_in(done.path) == done.path:  # Groups need a cluster, though it be of one node.
-        ways.insert(0, ("As one server:", f"duckraft serve {place}"))
+    if not done.groups:  # These need a cluster, though it be of one node.
+        ways.insert(0, ("As one server:", f"duckraft serve {shlex.quote(str(home_in(done.path)))}"))
     print_table(ways)

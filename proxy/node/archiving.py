@@ -30,6 +30,7 @@ from .groups.guest import Guest
 from .repeating import Repeating
 
 if TYPE_CHECKING:
+    from duckraft.engine.archive.timeline import Timeline
     from duckraft.engine.backup.archiver import Status
 
 _LOOK_S = 1.0
@@ -38,6 +39,7 @@ _NUDGE_S = 0.5
 _PATIENCE_S = 10.0
 """A failover, or the founding of a group, is no fault of the archive."""
 _FLUSH_S = 60.0
+_EXPIRY_S = 3600.0
 _AGAIN_S = 0.1
 
 
@@ -47,7 +49,7 @@ class _Heard:
 
     at_s: float
     status: Status | None = None
-    failure: str = ""
+    failure: Error | None = None
 
 
 class ClusterArchiving:
@@ -69,6 +71,7 @@ class ClusterArchiving:
         self._noted: tuple[str, Outline] | None = None
         self._unsent: list[tuple[int, Outline]] = []
         self._failure = ""
+        self._expires_at_s = 0.0
         gateway.shared(Companions).append(self)
         self._repeating = Repeating("cluster's archive", self.look, _LOOK_S)
 
@@ -85,6 +88,8 @@ class ClusterArchiving:
             self._turn_off()
         else:
             self._turned_off = set()
+            if self._expire not in (chores := archiver_of(self._gateway).chores):
+                chores.append(self._expire)
             self._keep_up()
             with suppress(Error):
                 self._note_outline()
@@ -109,10 +114,9 @@ class ClusterArchiving:
         for group in self._groups.known():
             heard = self._heard.setdefault(group.id, _Heard(now_s))
             status, silent_s = heard.status or fine, now_s - heard.at_s
-            if silent_s > _PATIENCE_S:
-                status = replace(
-                    status, lag_s=status.lag_s + silent_s, error=heard.failure or "it does not answer"
-                )
+            if silent_s > _PATIENCE_S or (heard.failure is not None and not _may_pass(heard.failure)):
+                why = "it does not answer" if heard.failure is None else heard.failure.message
+                status = replace(status, lag_s=status.lag_s + silent_s, error=why)
             found[f'the group "{group.name}"'] = status
         return found
 
@@ -143,7 +147,7 @@ class ClusterArchiving:
                     status = self._tell(guest, wish)
                     break
                 except Error as error:
-                    if not error.retryable or time.monotonic() > ends_at:
+                    if not _may_pass(error) or time.monotonic() > ends_at:
                         raise _lacks(guest, error.message, error.sqlstate) from None
                 interruption.check()
                 time.sleep(_AGAIN_S)
@@ -155,9 +159,7 @@ class ClusterArchiving:
         try:
             status = tell_group(guest, wish)
         except Error as error:
-            self._heard[id_] = replace(
-                self._heard.get(id_) or _Heard(time.monotonic()), failure=error.message
-            )
+            self._heard[id_] = replace(self._heard.get(id_) or _Heard(time.monotonic()), failure=error)
             raise
         self._heard[id_] = _Heard(time.monotonic(), status)
         return status
@@ -188,6 +190,14 @@ class ClusterArchiving:
                 raise
             self._failure = ""
 
+    def _expire(self, timeline: Timeline) -> None:
+        """Raises errors.Error."""
+        from duckraft.engine.backup.outlines import expire_outlines
+
+        if time.monotonic() > self._expires_at_s:
+            self._expires_at_s = time.monotonic() + _EXPIRY_S
+            expire_outlines(timeline)
+
     def _outline(self) -> Outline:
         groups: Sequence[GroupOutline] = [
             GroupOutline(one.name, one.id, len(one.nodes), one.is_formed) for one in self._groups.known()
@@ -195,6 +205,11 @@ class ClusterArchiving:
         return Outline(
             {name: text for name, text in self._settings().items() if name in SETTINGS}, tuple(groups)
         )
+
+
+def _may_pass(error: Error) -> bool:
+    """Whether it comes of a node that is lost, or is not the primary."""
+    return error.sqlstate.startswith(("08", "57P"))
 
 
 def _lacks(guest: Guest, why: str, sqlstate: str) -> OperationalError:

@@ -35,7 +35,7 @@ from tests.isolation.clients import transaction
 
 from .clients import LOST, Roaming
 from .groups import Groups
-from .processes import Cluster, Node, Place, node
+from .processes import Cluster, Place, node
 from .trouble import Fault, Tell, Trouble
 from .workloads import Stage
 
@@ -169,7 +169,7 @@ def work(folder: Path, settings: Settings, tell: Tell) -> tuple[Transfers, int, 
             if settings.rounds:
                 with Trouble(cluster, groups, [Fault.KILL], settings.seed, settings.rounds, tell) as trouble:
                     trouble.over.wait()
-            _wait_for_archive(cluster["n1"], transfers)
+            _wait_for_archive(cluster, transfers)
             time.sleep(settings.pause_s)
             for one in cluster.nodes.values():
                 one.kill()
@@ -180,12 +180,12 @@ def work(folder: Path, settings: Settings, tell: Tell) -> tuple[Transfers, int, 
         return transfers, first_us, cluster.bugs()
 
 
-def _wait_for_archive(asked: Node, transfers: Transfers) -> None:
+def _wait_for_archive(cluster: Cluster, transfers: Transfers) -> None:
     """Return when the bank works again, and the archive has caught up with it."""
     count = len(transfers.acknowledged_us)
     until(lambda: len(transfers.acknowledged_us) > count + _TELLERS)
-    with suppress(Error):
-        asked.ask("BACKUP")
+    query = f"SELECT archived_until >= make_timestamptz({now_us()}) FROM duckraft.archive"
+    until(lambda: cluster.primary().ask(query) == [(True,)])
 
 
 def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:

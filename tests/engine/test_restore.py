@@ -10,7 +10,12 @@ import pytest
 
 from duckraft.engine.archive.timeline import moment
 from duckraft.engine.backup.archiver import Archiver
-from duckraft.engine.backup.outlines import add_outline, group_location
+from duckraft.engine.backup.outlines import (
+    add_outline,
+    expire_outlines,
+    group_location,
+    outlines_from,
+)
 from duckraft.engine.coordination.outline import GroupOutline, Outline
 from duckraft.engine.database import Database
 from duckraft.engine.restore import list_backups, restore
@@ -98,6 +103,19 @@ def test_the_latest_moment_is_the_last_that_all_have_reached(played: Played, tmp
     assert Outline.in_directory(done.path) == Outline({"cluster_name": "first"}, GROUPS)
     ends = {one.group: one.until_us for one in list_backups(played.archive)}
     assert done.time_us == ends["west"] < min(ends[""], ends["East"])
+
+
+def test_a_dropped_group_goes_with_the_last_base_backup_that_may_need_it(played: Played) -> None:
+    played.parts.pop("w").close()
+    timeline, later = played.timeline, Outline({}, GROUPS[:1])
+    add_outline(timeline, now_us(), later)
+    played.archiver("").back_up()
+    expire_outlines(timeline)
+    assert {one.group for one in list_backups(played.archive)} == {"", "East", "west"}
+    timeline.objects.delete([f"{timeline.name}/bases/{timeline.base_ids()[0]}"])
+    expire_outlines(timeline)
+    assert {one.group for one in list_backups(played.archive)} == {"", "East"}
+    assert (timeline.objects.names(f"{timeline.name}/groups/w"), outlines_from(timeline, 0)) == ([], [later])
 
 
 def test_a_group_archives_below_the_timeline_with_the_options_of_the_store() -> None:

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Generator, Iterable, Sequence
+from contextlib import closing
 
 from duckraft.engine.coordination.groups import Group
 from duckraft.engine.errors import Error, OperationalError
@@ -18,7 +19,6 @@ from duckraft.engine.types import quote_identifier
 
 from ..links.identity import Credentials, NodeIdentity
 from ..links.links import Links
-from ..links.requests import Answer
 from ..sessions import NodeSession, NodeSessions
 from .standing import Standing, ask_standing
 
@@ -98,14 +98,21 @@ class Guest:
             for statement in statements:
                 session.execute(statement).close()
 
-    def ask(self, service: str, request: bytes, timeout_s: float) -> Answer:
-        """What the primary answers, as `Links.ask` gives it. Raises errors.Error."""
+    def ask(self, service: str, request: bytes, timeout_s: float) -> Generator[bytes, None, None]:
+        """What the last known primary answers, as `Links.ask` gives it. Raises errors.Error; then the next is found."""
         with self._asking:
-            self.standing()
+            if self._primary is None or self._is_silent(self._primary):
+                self.standing()
             primary = self._primary
         if primary is None:
             raise self._no_primary()
-        return self._links.ask(primary.number, service, request, timeout_s)
+        try:
+            with closing(self._links.ask(primary.number, service, request, timeout_s)) as pieces:
+                yield from pieces
+        except Error:
+            with self._asking:
+                self.standing()
+            raise
 
     def _no_primary(self) -> OperationalError:
         return OperationalError(

@@ -90,7 +90,7 @@ class Spreading:
             _keep(self._store, replace(note, nodes=sorted(zones)))
 
     def _note(self) -> _Note | None:
-        entry = None if self._is_over else self._store.get(_KEY)
+        entry = None if self._is_over else self._store.get(_KEY, serializable=True)
         self._is_over = entry is None  # Only who founds the cluster makes one.
         return None if entry is None else _Note(**json.loads(entry.value))
 
