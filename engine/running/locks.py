@@ -146,6 +146,8 @@ def _lock_table(context: Context, statement: LockTable) -> None:
             sqlstate="25P01",
             hint="BEGIN first: the lock lasts to the end of the transaction.",
         )
+    if statement.mode is not TableMode.ACCESS_SHARE:
+        transactions.shared.check_takes_changes(transaction)
     transactions.lock_catalog()
     for name, position in zip(statement.tables, statement.positions, strict=True):
         table = context.gateway.find_table(name)
@@ -153,6 +155,8 @@ def _lock_table(context: Context, statement: LockTable) -> None:
             raise ProgrammingError(
                 f'there is no sharded table "{".".join(name)}"', sqlstate="42P01", position=position
             )
+        if transactions.shared.is_standby():
+            continue  # It would keep the source's commits out, and not its changes of definitions.
         for number in table.homes:
             transactions.shared.locks.acquire(
                 transaction.id,

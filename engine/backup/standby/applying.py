@@ -51,9 +51,10 @@ def place_of(gateway: Gateway, source: Source) -> Place:
 
 def check_can_follow(catalog: Catalog) -> None:
     """Raise NotSupportedError for a catalog of the source of whose tables the log does not have all rows."""
-    for one in catalog.grouped.values():
+    if catalog.grouped:
+        name = next(iter(catalog.grouped.values())).table.name
         raise NotSupportedError(
-            f'a standby cannot follow a database with tables over groups of nodes, such as "{one.table.name}"',
+            f'a standby cannot follow a database with tables over groups of nodes, such as "{name}"',
             hint="Move these tables into the source's home database, and make a new standby behind its next backup.",
         )
 

@@ -41,6 +41,7 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
     transactions = context.connections.transactions
     with transactions.changing(statement.text) as transaction:
         transaction.check_may_write("SELECT FOR UPDATE")
+        transactions.shared.check_takes_changes(transaction)
         transactions.lock_catalog()
         transactions.snapshots.let_go()
         work = _Locking(context, query, transaction, locking.sql, parameters)

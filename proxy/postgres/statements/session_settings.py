@@ -42,6 +42,7 @@ OF_DUCKDB = (LOCAL_SETTINGS - _PATHS) | {
     "show_behavior",
 }
 """Settings of DuckDB's that change answers. Some it sets for the whole instance, unless it is told SESSION."""
+_IN_STANDBY = "in_hot_standby"
 _DEFAULT_PATH = '"$user", public'
 _OFFSET = re.compile(
     r"(?:(?P<posix>[A-Za-z]{3,}|<[^>]+>)\s*)?(?P<sign>[+-]?)(?P<hours>\d{1,2})(?::?(?P<minutes>\d\d))?"
@@ -106,11 +107,16 @@ class SessionSettings:
         self._after: dict[str, str] = {}
         """What each will be when it commits."""
         self._reported: dict[str, None] = {}
+        self._was_standby = self._is_standby
         self._path: SearchPath | None = None
         """What the value of `search_path` came to; DuckDB's USE gives the session another."""
         self._start = {name.lower(): self._checked(name, value) for name, value in start.items()}
         self._values.update(self._start)
         self._waiting.update((name, value) for name, value in self._start.items() if self._is_engines(name))
+
+    @property
+    def _is_standby(self) -> bool:
+        return self._database.catalog.standby is not None
 
     def knows(self, name: str) -> bool:
         """Whether this setting is kept here, or through here; any other is DuckDB's."""
@@ -122,6 +128,8 @@ class SessionSettings:
     def get(self, name: str) -> str | None:
         """The value in force; None for a name of the client's own that has none."""
         folded = name.lower()
+        if folded in (_IN_STANDBY, "transaction_read_only") and self._is_standby:
+            return "on"  # By these drivers find, among several hosts, the one that takes changes.
         if folded in OF_TRANSACTION:
             return self._of_transaction(folded)
         if folded in OWN and folded not in self._waiting:
@@ -181,6 +189,8 @@ class SessionSettings:
 
     def take_reported(self) -> list[tuple[str, str]]:
         """The settings that changed since the last call, of those that a client is told about."""
+        if self._was_standby and not self._is_standby:
+            self._was_standby, self._reported[_IN_STANDBY] = False, None
         if not self._reported:
             return []
         changed, self._reported = self._reported, {}

@@ -1,0 +1,116 @@
+"""All kinds of changes that a source makes, in a random order, among the transfers of a bank."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+
+ACCOUNTS, TOTAL = 20, 2000
+SUM = "SELECT sum(balance) FROM accounts"
+
+TABLES = (
+    "CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER) SHARD BY HASH (id)",
+    f"INSERT INTO accounts SELECT range, {TOTAL // ACCOUNTS} FROM range({ACCOUNTS})",
+    "CREATE SEQUENCE numbers",
+    "CREATE TABLE events (id BIGINT DEFAULT nextval('numbers'), what VARCHAR) SHARD BY HASH (id)",
+    "CREATE TABLE kinds (id INTEGER PRIMARY KEY, name VARCHAR) REFERENCE",
+)
+
+_Step = Callable[[random.Random, int], list[str]]
+
+
+def moves(chance: random.Random) -> list[str]:
+    giver, taker = chance.sample(range(ACCOUNTS), 2)
+    amount = chance.randint(1, 9)
+    return [
+        f"UPDATE accounts SET balance = balance - {amount} WHERE id = {giver}",
+        f"UPDATE accounts SET balance = balance + {amount} WHERE id = {taker}",
+    ]
+
+
+def transfers(chance: random.Random, _number: int) -> list[str]:
+    return [sql for _ in range(3) for sql in ("BEGIN", *moves(chance), "COMMIT")]
+
+
+def _inserts(_chance: random.Random, number: int) -> list[str]:
+    return [
+        *(f"INSERT INTO events VALUES ({-number}, 'one of {count}')" for count in range(5)),
+        "INSERT INTO events (what) VALUES (uuid()), (now())",
+        f"INSERT INTO kinds VALUES ({number}, 'new')",
+        f"DELETE FROM kinds WHERE id = {number}",
+        f"INSERT INTO kinds VALUES ({number}, 'again')",
+    ]
+
+
+def _load(_chance: random.Random, number: int) -> list[str]:
+    rows = "SELECT range AS id, repeat(md5(random()::VARCHAR), 4) AS what FROM range(20000)"
+    return [
+        f"CREATE OR REPLACE TABLE loaded SHARD BY HASH (id) AS {rows}" if number % 2 else "SELECT 1",
+        *("BEGIN", f"INSERT INTO events {rows}", "ROLLBACK"),
+        f"INSERT INTO events {rows}",
+        "DELETE FROM events WHERE id > 50",
+    ]
+
+
+def _columns(_chance: random.Random, number: int) -> list[str]:
+    return [
+        f"ALTER TABLE events ADD COLUMN c{number} DOUBLE DEFAULT random()",
+        f"UPDATE kinds SET name = name || '{number}'",
+        f"CREATE INDEX i{number} ON kinds (name)",
+        f"DROP INDEX i{number}",
+        f"ALTER TABLE events RENAME COLUMN c{number} TO d{number}",
+        f"UPDATE events SET what = d{number}",
+        f"ALTER TABLE events DROP COLUMN d{number}",
+    ]
+
+
+def _objects(_chance: random.Random, number: int) -> list[str]:
+    return [
+        f"CREATE SCHEMA s{number}",
+        f"CREATE TYPE mood{number} AS ENUM ('sad', 'glad')",
+        f"CREATE MACRO twice{number}(x) AS 2 * x",
+        f"CREATE TABLE s{number}.t (id INTEGER, mood mood{number}) SHARD BY HASH (id) SHARDS 3",
+        f"INSERT INTO s{number}.t VALUES (1, 'sad'), (twice{number}(1), 'glad')",
+        f"ALTER TABLE s{number}.t RENAME TO u",
+        f"CREATE VIEW v{number} AS FROM s{number}.u",
+        f"CREATE ROLE r{number}",
+        f"GRANT SELECT ON v{number} TO r{number}",
+        f"DROP MACRO twice{number}",
+    ]
+
+
+def _defined_in_transaction(chance: random.Random, number: int) -> list[str]:
+    return [
+        "BEGIN",
+        f"CREATE TABLE made{number} AS SELECT {number} AS id",
+        f"INSERT INTO kinds VALUES ({number}, 'with a table')",
+        f"ALTER TABLE made{number} ADD COLUMN more INTEGER DEFAULT 7",
+        chance.choice(("COMMIT", "ROLLBACK")),
+    ]
+
+
+def _prepared(chance: random.Random, number: int) -> list[str]:
+    ending = chance.choice(("COMMIT", "ROLLBACK"))
+    return ["BEGIN", *moves(chance), f"PREPARE TRANSACTION 'p{number}'", f"{ending} PREPARED 'p{number}'"]
+
+
+def _resharding(_chance: random.Random, number: int) -> list[str]:
+    return [f"ALTER TABLE accounts SHARD BY RANGE (id) (VALUES LESS THAN ({number % 17 + 1}), MAXVALUE)"]
+
+
+_STEPS: tuple[_Step, ...] = (
+    _inserts,
+    _load,
+    _columns,
+    _objects,
+    _defined_in_transaction,
+    _prepared,
+    _resharding,
+)
+
+
+def statements(seed: int, rounds: int = 1) -> list[list[str]]:
+    """Steps, each for one session. Every round has every kind."""
+    chance = random.Random(seed)
+    kinds = [kind for _ in range(rounds) for kind in chance.sample(_STEPS, len(_STEPS))]
+    return [[*kind(chance, number), *transfers(chance, number)] for number, kind in enumerate(kinds, 1)]
