@@ -38,7 +38,7 @@ _Numbered = tuple[int, Operation]
 
 @dataclass(slots=True)
 class Caught:
-    """Where the rows of one table wait. table: as it is now. conflicts: known of it since its last upsert."""
+    """Where the rows of one table wait. table: as it is `stored` now. conflicts: known of it since its last upsert."""
 
     name: str
     table: Table
@@ -46,11 +46,6 @@ class Caught:
     steps: int = 0
     """How many operations have noted rows as gone, since there were none."""
     is_empty: bool = True
-
-    @property
-    def columns(self) -> str:
-        """Those of the table, listed."""
-        return ", ".join(quote_identifier(column.name) for column in self.table.columns)
 
 
 class Capture:
@@ -104,6 +99,9 @@ class Capture:
         """Run a statement."""
         duck.execute(self.connection, sql)
 
+    def _defined(self, caught: Caught) -> Table:
+        return self._gateway.catalog.tables[caught.table.key]
+
     def _empty(self, name: str) -> None:
         """DELETE would not give the room back."""
         self.execute(f"CREATE OR REPLACE TEMP TABLE {name} AS FROM {name} LIMIT 0")
@@ -127,11 +125,11 @@ class Capture:
     def _catch(self, caught: Caught, shard: int, operations: Iterable[_Numbered]) -> None:
         table = table_on(shard, caught.table.schema, caught.table.name)
         caught.is_empty = False
-        if any(column.name.lower() == "rowid" for column in caught.table.columns):
+        if any(column.name.lower() == "rowid" for column in self._defined(caught).columns):
             for change, operation in operations:  # The column hides DuckDB's numbers.
-                self.note(caught, change, -1, f"FROM {table}")
+                self.note(caught, change, -1, f"SELECT {_listed(caught.table)} FROM {table}")
                 apply(self.connection, operation)
-                self.note(caught, change, 1, f"FROM {table}")
+                self.note(caught, change, 1, f"SELECT {_listed(caught.table)} FROM {table}")
             return
         for is_listed, some in groupby(operations, key=lambda one: _lists_rows(one[1])):
             waiting = list(some)
@@ -152,28 +150,26 @@ class Capture:
             apply(self.connection, operation)
         self.execute(
             f"INSERT INTO {caught.name} SELECT * FROM (SELECT {change}, 1, 0, 0) POSITIONAL JOIN"
-            f" (SELECT {caught.columns} FROM {table} WHERE rowid > {_ADDED} ORDER BY rowid)"
+            f" (SELECT {_listed(caught.table)} FROM {table} WHERE rowid > {_ADDED} ORDER BY rowid)"
         )
         self.execute("COMMIT")
 
     def _catch_one(self, caught: Caught, table: str, change: int, operation: Operation) -> None:
         reached = self._reach(caught, table, operation)
-        select = f"rowid, {caught.columns} FROM"
+        select = f"rowid, {_listed(caught.table)} FROM"
         come = f"SELECT {change}, 1, 0, {select} {table} WHERE rowid > {_ADDED}"
         self.execute("BEGIN")
-        # Generated columns may depend on the settings, too: they must not seem to have changed.
-        with settings.in_force(self.connection, operation.settings):
-            if reached.rows is not None:
-                caught.steps += 1
-                gone = f"SELECT {change}, -1, {caught.steps}, {select} {reached.rows}"
-                sql = f"{reached.prefix}\nINSERT INTO {caught.name} {gone}"
-                before = replace(operation, sql=sql, parameters=parameters_in(sql, operation.parameters))
-                apply(self.connection, before, operation.settings)
-                numbers = f"SELECT number FROM {caught.name} WHERE step = {caught.steps}"
-                come += f" UNION ALL SELECT {change}, 1, 0, {select} {table} WHERE rowid IN ({numbers})"
-            apply(self.connection, operation, operation.settings)
-            if not reached.are_gone:
-                self.execute(f"INSERT INTO {caught.name} {come}")
+        if reached.rows is not None:
+            caught.steps += 1
+            gone = f"SELECT {change}, -1, {caught.steps}, {select} {reached.rows}"
+            sql = f"{reached.prefix}\nINSERT INTO {caught.name} {gone}"
+            parameters = parameters_in(sql, operation.parameters)
+            apply(self.connection, replace(operation, sql=sql, parameters=parameters))
+            numbers = f"SELECT number FROM {caught.name} WHERE step = {caught.steps}"
+            come += f" UNION ALL SELECT {change}, 1, 0, {select} {table} WHERE rowid IN ({numbers})"
+        apply(self.connection, operation)
+        if not reached.are_gone:
+            self.execute(f"INSERT INTO {caught.name} {come}")
         self.execute("COMMIT")
 
     def _reach(self, caught: Caught, table: str, operation: Operation) -> reach.Reach:
@@ -187,20 +183,33 @@ class Capture:
         return reach.of_upsert(sql, table, caught.conflicts)
 
     def _conflicts(self, caught: Caught, table: str) -> reach.Conflicts:
-        insertable = {one.column.name.lower(): one for one in insertable_columns(self._gateway, caught.table)}
+        insertable = {
+            one.column.name.lower(): one for one in insertable_columns(self._gateway, self._defined(caught))
+        }
         keys = unique_keys(self.connection, caught.table)
         keyed = {name.lower() for key in keys for name in key}
         if not keyed <= insertable.keys():
             return reach.Conflicts(keys, frozenset(), None)
         trial = f'{caught.name[:-1]} trial"'
-        columns = ", ".join(quote_identifier(one.column.name) for one in insertable.values())
-        self.execute(f"CREATE OR REPLACE TEMP TABLE {trial} AS SELECT {columns} FROM {table} LIMIT 0")
+        self.execute(
+            f"CREATE OR REPLACE TEMP TABLE {trial} AS SELECT {_listed(caught.table)} FROM {table} LIMIT 0"
+        )
         return reach.Conflicts(keys, frozenset(name for name in keyed if insertable[name].default), trial)
+
+
+def stored(gateway: Gateway, table: Table) -> Table:
+    """A table without its generated columns. Their values change with settings and macros, without a commit."""
+    return replace(table, columns=tuple(one.column for one in insertable_columns(gateway, table)))
 
 
 def rows_of(table: Table) -> str:
     """A query for all rows of a table in the private copy."""
-    return " UNION ALL ".join(f"FROM {table_on(home, table.schema, table.name)}" for home in table.homes)
+    places = (table_on(home, table.schema, table.name) for home in table.homes)
+    return " UNION ALL ".join(f"SELECT {_listed(table)} FROM {place}" for place in places)
+
+
+def _listed(table: Table) -> str:
+    return ", ".join(quote_identifier(column.name) for column in table.columns)
 
 
 def _lists_rows(operation: Operation) -> bool:

@@ -25,7 +25,7 @@ from ...storage import duck, interruption
 from ...types import quote_identifier
 from ..replaying import TOGETHER, TOGETHER_BYTES, Replayed, catalog_in
 from . import netting
-from .capture import Capture, Caught, rows_of
+from .capture import Capture, Caught, rows_of, stored
 
 _CHECKPOINT_S = 60.0
 _CHECKPOINT_BYTES = 4 * TOGETHER_BYTES
@@ -33,17 +33,17 @@ _CHECKPOINT_BYTES = 4 * TOGETHER_BYTES
 
 
 class _Hold(Enum):
-    """COPIED: the rows from before are kept. SWITCH: they stay the same. UNKNOWN: nobody knows what they were."""
+    """COPIED: the rows from before are kept. PLAIN: none have to be. UNKNOWN: nobody knows what they were."""
 
     NONE = auto()
     COPIED = auto()
-    SWITCH = auto()
+    PLAIN = auto()
     UNKNOWN = auto()
 
 
 @dataclass(slots=True)
 class _Watch:
-    """table: as it was when it was last not held; None if there was none. caught: from the beginning of telling on."""
+    """table: as it was `stored` when it was last not held; None if there was none. caught: once changes are told."""
 
     key: Key
     copy: str
@@ -121,9 +121,10 @@ class Decoder:
         self._replayed.apply(iter(lambda: self._next(base.end), None))
         self.applied, self._time_us, self._copies = base.end, base.end_us, copies
         for watch in self._watches:
-            watch.table = self.catalog.table(*watch.key)
             if self._is_changing(self.catalog, watch.key) or watch.key in self.catalog.resharding.closed:
                 watch.hold = _Hold.UNKNOWN
+            else:
+                watch.table = self._table(watch.key)
 
     def advance(self, limit: int) -> None:
         """Go to a position, or as far as the archive goes, and tell nothing."""
@@ -143,8 +144,11 @@ class Decoder:
         """From now on changes are told. tables: its `tables`, which are all there."""
         self._copies = True
         for number, (watch, table) in enumerate(zip(self._watches, tables, strict=True)):
+            # In a switch the shards of before may have lost it.
             rows = (
-                f"FROM {watch.copy}" if watch.hold is _Hold.COPIED else rows_of(self._present(table, watch))
+                f"FROM {watch.copy}"
+                if watch.hold is _Hold.COPIED
+                else rows_of(self._table(watch.key) or table)
             )
             watch.caught = self._capture.begin(number, table, rows)
 
@@ -221,12 +225,12 @@ class Decoder:
             return
         before, after = watch.table, coming.table(*watch.key)
         if self._is_changing(coming, watch.key):
-            watch.hold = _Hold.COPIED if self._copies and before is not None else _Hold.UNKNOWN
-            if self._copies and before is not None:
+            watch.hold = _Hold.PLAIN if before is None else _Hold.COPIED if self._copies else _Hold.UNKNOWN
+            if before is not None and self._copies:
                 self._capture.execute(f"CREATE TEMP TABLE {watch.copy} AS {rows_of(before)}")
         elif watch.key in coming.resharding.closed and before and after and before.layout != after.layout:
             # Not when it is closed: transactions that were under way commit until the switch.
-            watch.hold = _Hold.SWITCH
+            watch.hold = _Hold.PLAIN
 
     def _release(self, watch: _Watch, number: int) -> Table | None:
         """End a hold, if it is time. number: of the change that does. Returns the table if it is another by now."""
@@ -235,7 +239,7 @@ class Decoder:
         if watch.hold is not _Hold.NONE and (is_switching or self._is_changing(catalog, watch.key)):
             return None
         hold, watch.hold = watch.hold, _Hold.NONE
-        watch.table = after = catalog.table(*watch.key)
+        watch.table = after = self._table(watch.key)
         if caught is not None:
             if after is None or _definition(after) != _definition(caught.table):
                 return before
@@ -247,9 +251,9 @@ class Decoder:
             self._capture.execute(f"DROP TABLE {watch.copy}")
         return None
 
-    def _present(self, table: Table, watch: _Watch) -> Table:
-        """One with the same columns that the shards have now: in a switch they may have lost the old one."""
-        return (self.catalog.table(*watch.key) if watch.hold is _Hold.SWITCH else None) or table
+    def _table(self, key: Key) -> Table | None:
+        table = self.catalog.table(*key)
+        return None if table is None else stored(self._replayed.gateway, table)
 
     def _is_changing(self, catalog: Catalog, key: Key) -> bool:
         """Whether the shards may show of a table what is half done, or may be undone."""

@@ -26,33 +26,32 @@ def changes(table: Table, caught: str) -> str:
     Deletes come first, then updates, then inserts: so a unique value is given up before another row takes it.
     """
     values = values_of(table)
-    listed, key = ", ".join(values), _key(table)
+    listed = ", ".join(values)
     net = (
-        f"SELECT change, system.main.sum(sign) AS times, {listed} FROM {caught}"
-        f" GROUP BY change, {listed}, {_exactly(values)} HAVING times <> 0"
+        f"SELECT *, {_identity(table)} AS identity FROM (SELECT change, system.main.sum(sign) AS times, {listed}"
+        f" FROM {caught} GROUP BY change, {listed}, {_digest(values)} HAVING times <> 0)"
     )
-    is_update = (
-        f"system.main.count(*) OVER (PARTITION BY change, {key}) = 2" if table.primary_key else "false"
-    )
-    copies = "system.main.range(CAST(system.main.abs(times) AS BIGINT))"
+    # A window would tell the same, but needs more memory than a copy has.
+    twice = "SELECT change, identity FROM net GROUP BY ALL HAVING system.main.count(*) = 2"
+    updated = f"SELECT *, true AS is_update FROM ({twice}) WHERE {bool(table.primary_key)}"
     kind = (
         f"CASE WHEN is_update THEN {_by_sign(RowKind.UPDATE_OLD, RowKind.UPDATE_NEW)}"
         f" ELSE {_by_sign(RowKind.DELETE, RowKind.INSERT)} END"
     )
-    order = f"CASE WHEN is_update THEN 0 ELSE system.main.sign(times) END, {key}, times"
+    place = _sort_key(
+        ["CASE WHEN is_update THEN 0 ELSE system.main.sign(times) END", "identity", "times > 0"]
+    )
+    copies = "unnest(system.main.range(CAST(system.main.abs(times) AS BIGINT)))"
     return (
-        f"SELECT change, {kind} AS kind, system.main.row_number() OVER (ORDER BY {order}) AS place, {listed}"
-        f" FROM (SELECT *, {is_update} AS is_update, unnest({copies}) FROM ({net}))"
+        f"WITH net AS MATERIALIZED ({net}) SELECT change, {kind} AS kind, {place} AS place, {listed}"
+        f" FROM (SELECT *, {copies} FROM net LEFT JOIN ({updated}) USING (change, identity))"
     )
 
 
 def snapshot(table: Table, rows: str) -> str:
     """As `changes`, for all rows of a query, which are those of the table."""
     listed = ", ".join(values_of(table))
-    return (
-        f"SELECT 0 AS change, {quote_string(RowKind.SNAPSHOT)} AS kind,"
-        f" system.main.row_number() OVER (ORDER BY {_key(table)}) AS place, {listed} FROM ({rows}) present({listed})"
-    )
+    return f"SELECT 0, {quote_string(RowKind.SNAPSHOT)}, {_identity(table)}, {listed} FROM ({rows}) present({listed})"
 
 
 def side_by_side(tables: Sequence[Table], queries: Sequence[str], types: Sequence[str]) -> str:
@@ -73,18 +72,25 @@ def side_by_side(tables: Sequence[Table], queries: Sequence[str], types: Sequenc
     )
 
 
-def _key(table: Table) -> str:
-    """What tells rows apart, and orders them."""
+def _identity(table: Table) -> str:
+    """Bytes that tell rows apart, and order them: by their primary key, or else by their first column."""
     values = values_of(table)
     if not table.primary_key:
-        return _exactly(values)
+        return _sort_key([values[0], _digest(values)])
     places = {column.name.lower(): at for at, column in enumerate(table.columns)}
     key = [values[places[name.lower()]] for name in table.primary_key]
-    return f"{', '.join(key)}, {_exactly(key)}"
+    return _sort_key([*key, _digest(key)])
 
 
-def _exactly(values: Iterable[str]) -> str:
-    return ", ".join(f"system.main.encode(CAST({value} AS VARCHAR))" for value in values)
+def _sort_key(values: Iterable[str]) -> str:
+    ordered = ", ".join(f"{value}, 'ASC NULLS LAST'" for value in values)
+    return f"system.main.create_sort_key({ordered})"
+
+
+def _digest(values: Iterable[str]) -> str:
+    """Of their texts, which no collation takes for equal, and which no version of DuckDB hashes otherwise."""
+    texts = ", ".join(f"CAST({value} AS VARCHAR)" for value in values)
+    return f"system.main.md5_number(CAST([{texts}] AS VARCHAR))"
 
 
 def _by_sign(gone: RowKind, come: RowKind) -> str:

@@ -1,6 +1,7 @@
-"""Who may follow tables: who may read them now, and might at the position where he begins.
+"""Who may follow tables: who may read them now, and might at the positions that he is told of.
 
-So nobody gets the past of another table that had the same name. Roles and their members are always those of now.
+So nobody gets rows that he never could read, or the past of another table of the same name.
+Roles and their members are always those of now.
 """
 
 from __future__ import annotations
@@ -33,15 +34,19 @@ class Subscriber:
         for key in self.keys:
             if self.gateway.catalog.table(*key) is None:
                 if then is not None and then.table(*key) is not None:
-                    self._check_past(role, key, then)
+                    self._check_in(role, key, then)
             elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TableRight.SELECT):
                 raise denied_on(key, TableRight.SELECT)
 
-    def check_beginning(self, then: Catalog) -> None:
-        """By the grants of a catalog of the past."""
-        if (role := self._role()) is not None:
-            for key in self.keys:
-                self._check_past(role, key, then)
+    def check_past(self, then: Catalog) -> None:
+        """By the grants of a catalog of the past, or of the one before what is uncommitted in it."""
+        if (role := self._role()) is None:
+            return
+        settled = then if then.uncommitted is None else then.uncommitted.levels[0].before
+        for key in self.keys:
+            known = settled if settled.table(*key) is not None else then
+            if known.table(*key) is not None:
+                self._check_in(role, key, known)
 
     def _role(self) -> str | None:
         """None for a client that may read everything."""
@@ -50,7 +55,7 @@ class Subscriber:
             return None
         return control.check_same(self.client).name
 
-    def _check_past(self, role: str, key: Key, then: Catalog) -> None:
+    def _check_in(self, role: str, key: Key, then: Catalog) -> None:
         rules = then.access.with_roles_of(self.gateway.access.rules)
         if not rules.may_on(role, (RELATION, *key), TableRight.SELECT):
             raise ProgrammingError(

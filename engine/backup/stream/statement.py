@@ -16,9 +16,10 @@ from ...sql.subscribe import ASK_POSITION, LEADING, parse_subscribe, written
 from ...sql.target import name_of_target
 from ...types import Parameters, quote_identifier
 from ..archiver import Archiver
+from .copies import Beginning, over_groups
 from .positions import parse_position, position_text
 from .rights import Subscriber
-from .subscription import Subscription, Wish, over_groups
+from .subscription import Subscription
 
 
 def subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -45,12 +46,11 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     subscriber = Subscriber(gateway, context.client, keys)
     subscriber.check()
     timeline = gateway.shared(Archiver).timeline()
-    as_texts = context.wants_arrow is not None
     given = None if asked.position is None else parse_position(asked.position, timeline.name)
     now = _now(context, timeline.name) if given is None or asked.until_now else 0
-    after, until = now if given is None else given, now if asked.until_now else None
-    wish = Wish(after, given is not None, asked.with_snapshot, until, as_texts)
-    source = Subscription(subscriber, timeline, wish)
+    beginning = Beginning(now if given is None else given, given is not None, asked.with_snapshot)
+    until = now if asked.until_now else None
+    source = Subscription(subscriber, timeline, beginning, until, as_texts=context.wants_arrow is not None)
     return Result(source.columns, LIVE, source=source, on_close=source.close)
 
 

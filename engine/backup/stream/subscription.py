@@ -1,48 +1,44 @@
-"""One subscription: a private copy is made and brought to its position, then its rows come as they are asked for.
+"""One subscription: its rows come from a private copy, as they are asked for.
 
 Promises: all work is done in the reader's thread, on the copy, so a slow reader holds nobody up. No row is given out
 without the right to read its table. Whatever ends it takes the copy away.
-Leaves to others: the statement (`statement.py`), what the log means (`decoder.py`).
+Leaves to others: the statement (`statement.py`), making the copy (`copies.py`), what the log means (`decoder.py`).
 """
 
 from __future__ import annotations
 
-import shutil
 import threading
 import time
-import uuid
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
-from functools import partial
+from contextlib import ExitStack, contextmanager
 from itertools import groupby
 from operator import itemgetter
 
-from ...archive.changes import Change, Changes, Commit
-from ...archive.timeline import BaseBackup, Timeline, moment
+from ...archive.changes import Change, Commit
+from ...archive.timeline import Timeline, moment
 from ...catalog.model import Table
-from ...catalog.uncommitted import Key
-from ...errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from ...errors import Error, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...results.row_source import BATCH_ROWS
 from ...sql.subscribe import GOES_ON, LEADING, RowKind, written
 from ...storage import duck, interruption
 from ...storage.returning import texts
 from ...types import Column, Row
-from ..replaying import Replayed
 from . import netting, positions
 from .capture import rows_of
+from .copies import LOOK_S, Beginning, Copy, check_timeline, over_groups, shown_name
 from .decoder import Decoded, Decoder
 from .rights import Subscriber
 
 MOST = 8
 """How many subscriptions a database has at a time, on each node."""
-LOOK_S = 0.25
-"""How often the archive is asked for more."""
 PROGRESS_S = 10.0
 """How long no row may come."""
 
-_LEAST_MEMORY_BYTES = 256 << 20
+LEAST_MEMORY_BYTES = 256 << 20
+"""Of a copy. It has more if that is less than its share of what the database has."""
+
+_OUT_OF_MEMORY = "53200"
 _MEMORY = "SELECT system.main.parse_formatted_bytes(system.main.current_setting('memory_limit'))"
 
 
@@ -68,49 +64,48 @@ class Places:
             self._free.release()
 
 
-@dataclass(frozen=True, slots=True)
-class Wish:
-    """Which changes are to be told, and how.
+class Subscription:
+    """A `RowSource` whose `fetchmany` waits until there is a row. Any thread may close it. Raises errors.Error.
 
-    after: the position behind which changes are told. is_exact: if not, a later one will do. until: None for ever.
-    as_texts: moments and intervals come as texts, which have all their values.
+    until: the position at which it ends; None for never. as_texts: moments and intervals come as texts, which have all
+    their values.
     """
 
-    after: int
-    is_exact: bool
-    with_snapshot: bool
-    until: int | None
-    as_texts: bool
-
-
-class Subscription:
-    """A `RowSource` whose `fetchmany` waits until there is a row. Any thread may close it. Raises errors.Error."""
-
-    def __init__(self, subscriber: Subscriber, timeline: Timeline, wish: Wish) -> None:
+    def __init__(
+        self,
+        subscriber: Subscriber,
+        timeline: Timeline,
+        beginning: Beginning,
+        until: int | None,
+        *,
+        as_texts: bool,
+    ) -> None:
         self._subscriber = subscriber
-        self._gateway = gateway = subscriber.gateway
         self._timeline = timeline
-        self._wish = wish
+        self._until = until
         self._working = threading.RLock()
         self._woken = threading.Event()
         self._is_closed = False
         self._ready: list[Row] = []
+        with subscriber.gateway.asking(about_rows=False) as connection:
+            self._most_memory_bytes: int = duck.rows(connection, _MEMORY)[0][0]
+        self._memory_bytes = max(self._most_memory_bytes // MOST, LEAST_MEMORY_BYTES)
         with ExitStack() as stack:
-            stack.enter_context(gateway.shared(Places).taken())
-            self._decoder = self._bring(stack)
-            self._tables = self._found()
-            self._decoder.follow(self._tables)
+            stack.enter_context(subscriber.gateway.shared(Places).taken())
+            self._copy = self._new_copy(beginning)
+            stack.callback(lambda: self._copy.close())
             self._stack = stack.pop_all()
-        self._names = [_name(table.schema, table.name) for table in self._tables]
+        self._tables = self._copy.tables
+        self._names = [shown_name(table.schema, table.name) for table in self._tables]
         own = [
             Column(column.name if len(self._tables) == 1 else f"{name}.{written([column.name])}", column.type)
             for name, table in zip(self._names, self._tables, strict=True)
             for column in table.columns
         ]
         self.columns = (*LEADING, *own)
-        types = wish.as_texts and texts(own)
+        types = as_texts and texts(own)
         self._types = [""] * len(own) if isinstance(types, bool) else types
-        self._batches = self._all_rows()
+        self._batches = self._all_rows(with_snapshot=beginning.with_snapshot)
 
     def fetchmany(self, size: int) -> list[Row]:
         """Up to `size` more rows; none at the end."""
@@ -128,7 +123,7 @@ class Subscription:
 
     def fetchall(self) -> list[Row]:
         """All rows up to the end, which only one with UNTIL has."""
-        if self._wish.until is None:
+        if self._until is None:
             raise ProgrammingError(
                 "this subscription has no last row",
                 sqlstate="55000",
@@ -142,110 +137,88 @@ class Subscription:
         while not self._working.acquire(timeout=0.01):
             self._wake()
         try:
-            with interruption.undisturbed():
-                self._stack.close()
+            self._stack.close()
         finally:
             self._working.release()
 
-    # Its beginning.
-
-    def _bring(self, stack: ExitStack) -> Decoder:
-        """A copy at the position where telling begins."""
-        wish = self._wish
-        is_strict = wish.is_exact and not wish.with_snapshot
-        for base in self._bases():
-            with ExitStack() as attempt:
-                decoder = self._copy(attempt, base)
-                with interruption.woken_by_stop(partial(duck.interrupt, decoder.connection)):
-                    decoder.begin(base, copies=is_strict)
-                    decoder.advance(wish.after)
-                    if decoder.position < wish.after:
-                        raise positions.ahead(self._text(wish.after))
-                    while not is_strict and not decoder.settle():
-                        self._wait()
-                if decoder.knows_rows:  # Else the backup was taken in the middle of a change of definitions.
-                    stack.enter_context(attempt.pop_all())
-                    return decoder
-        raise positions.expired(self._text(wish.after))
-
-    def _bases(self) -> Iterator[BaseBackup]:
-        """Those from which it may begin, the best first."""
-        timeline = self._timeline
-        while not (ids := timeline.base_ids()) and not self._wish.is_exact:
-            self._wait()  # The first one is being taken.
-        bases = map(timeline.base, reversed(ids))
-        wish = self._wish
-        return (base for base in bases if base.end <= wish.after or not wish.is_exact)
-
-    def _copy(self, stack: ExitStack, base: BaseBackup) -> Decoder:
-        gateway = self._gateway
-        path = gateway.scratch.path / f"subscription-{uuid.uuid4().hex}"
-        stack.callback(shutil.rmtree, path, ignore_errors=True)
-        with gateway.asking(about_rows=False) as connection:
-            memory_bytes = max(duck.rows(connection, _MEMORY)[0][0] // MOST, _LEAST_MEMORY_BYTES)
-        # With one thread DuckDB picks the same of several rows that are alike each time, which `capture.py` relies on.
-        replayed = stack.enter_context(Replayed.open(self._timeline, base, path, 1, f"{memory_bytes}B"))
-        changes = stack.enter_context(Changes(self._timeline, base.start, gateway.scratch.path))
-        return stack.enter_context(closing(Decoder(replayed, changes, self._subscriber.keys)))
-
-    def _found(self) -> list[Table]:
-        decoder = self._decoder
-        for key, table in zip(self._subscriber.keys, decoder.tables, strict=True):
-            if key in decoder.catalog.grouped and table is None:
-                raise over_groups(key)
-            if table is None:
-                raise ProgrammingError(
-                    f"there is no table {_name(*key)} at the position '{self._text(self._start)}'",
-                    sqlstate="42P01",
-                    hint="Begin with SUBSCRIBE TO … WITH SNAPSHOT.",
-                )
-        self._subscriber.check_beginning(decoder.catalog)
-        return [table for table in decoder.tables if table is not None]
-
     @property
-    def _start(self) -> int:
-        """Behind which position changes are told, before the first one was."""
-        return max(self._wish.after, self._decoder.applied)
+    def _decoder(self) -> Decoder:
+        return self._copy.decoder
+
+    # Its memory. DuckDB keeps there all that one UPDATE has changed, so the copy may need as much as the database had.
+
+    def _new_copy(self, beginning: Beginning) -> Copy:
+        while True:
+            try:
+                return Copy(self._subscriber, self._timeline, beginning, self._memory_bytes)
+            except Error as error:
+                if not self._takes_more_after(error):
+                    raise
+
+    def _takes_more_after(self, error: Error) -> bool:
+        """Give the next copy more memory, if that may help and there is more."""
+        if error.sqlstate != _OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
+            return False
+        self._memory_bytes = self._most_memory_bytes
+        return True
 
     # Its rows.
 
-    def _all_rows(self) -> Iterator[list[Row]]:
-        decoder, wish, told = self._decoder, self._wish, self._start
-        if wish.with_snapshot:
+    def _all_rows(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
+        """Those of one copy and, if that runs out of memory between two transactions, those of another."""
+        while True:
+            anew: Beginning | None = Beginning(self._copy.start, True, with_snapshot)
+            try:
+                for rows in self._rows_of_copy(with_snapshot=with_snapshot):
+                    position, _, _, table, *_ = rows[-1]
+                    after = positions.parse_position(position, self._timeline.name)
+                    anew = Beginning(after, True, False) if table is None else None
+                    yield rows
+            except Error as error:
+                if anew is None or not self._takes_more_after(error):
+                    raise
+            else:
+                return
+            self._copy.close()
+            self._copy, with_snapshot = self._new_copy(anew), anew.with_snapshot
+
+    def _rows_of_copy(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
+        decoder, until, told = self._decoder, self._until, self._copy.start
+        if with_snapshot:
             yield from self._snapshot(told)
         else:
             yield [self._mark(RowKind.PROGRESS, self._head(told, decoder.time_us))]
         told_at = time.monotonic()
         while True:
-            decoded = decoder.decode(wish.until)
+            decoded = decoder.decode(until)
             if decoded is not None:
-                for rows in self._transactions(decoded):
+                end = self._end_at(decoded)
+                for rows in self._transactions(decoded, len(decoded.changes) - (end is not None)):
                     yield rows
                     told_at = time.monotonic()
-                if decoded.redefined is not None:
-                    raise self._redefined(decoded.redefined, decoded.changes[-1].position)
-            position = max(
-                decoder.position if wish.until is None else min(decoder.position, wish.until), told
-            )
-            is_over = decoded is None and wish.until is not None and position >= wish.until
+                if end is not None:
+                    raise end
+            position = max(decoder.position if until is None else min(decoder.position, until), told)
+            is_over = decoded is None and until is not None and position >= until
             if is_over or time.monotonic() >= told_at + PROGRESS_S:
                 yield [self._mark(RowKind.PROGRESS, self._head(position, decoder.time_us))]
                 told_at = time.monotonic()
             if is_over:
                 return
             if decoded is None:
-                self._wait()
+                self._woken.wait(LOOK_S)
+                interruption.check()
+                check_timeline(self._subscriber.gateway, self._timeline)
             self._check()
 
     def _snapshot(self, position: int) -> Iterator[list[Row]]:
         head = self._head(position, self._decoder.time_us)
-        for rows in self._fetched([netting.snapshot(table, rows_of(table)) for table in self._tables]):
+        for rows in self._fetched([netting.snapshot(table, rows_of(table)) for table in self._copy.tables]):
             yield [self._row(head, row) for row in rows]
         yield [self._mark(RowKind.COMMIT, head)]
 
-    def _transactions(self, decoded: Decoded) -> Iterator[list[Row]]:
-        """The rows of each change that has some, with a mark behind them."""
-        count = len(decoded.changes) - (decoded.redefined is not None)
+    def _transactions(self, decoded: Decoded, count: int) -> Iterator[list[Row]]:
+        """The rows of each of the first changes that has some, with a mark behind them."""
         current, head = None, ()
         for fetched in self._fetched(decoded.queries) if decoded.queries else ():
             rows: list[Row] = []
@@ -282,8 +255,24 @@ class Subscription:
 
     # What ends it.
 
+    def _end_at(self, decoded: Decoded) -> Error | None:
+        """Why the last of some changes cannot be told, nor any behind it."""
+        last = decoded.changes[-1]
+        if decoded.redefined is not None:
+            return self._redefined(decoded.redefined, last.position)
+        try:
+            if not isinstance(last, Commit):
+                self._subscriber.check_past(self._decoder.catalog)
+        except Error as error:
+            return error
+        return None
+
     def _redefined(self, table: Table, position: int) -> Error:
-        name, catalog, text = _name(table.schema, table.name), self._decoder.catalog, self._text(position)
+        name, catalog, text = (
+            shown_name(table.schema, table.name),
+            self._decoder.catalog,
+            self._text(position),
+        )
         if table.key in catalog.grouped:
             return over_groups(table.key)
         is_gone = catalog.table(*table.key) is None
@@ -295,17 +284,6 @@ class Subscription:
             detail=f"{GOES_ON}'{text}'. All before it was told, but no rows that changed together with it.",
             hint=f"Go on by SUBSCRIBE TO … FROM '{text}', WITH SNAPSHOT if these may matter.",
         )
-
-    def _wait(self) -> None:
-        """Until the archive may have more."""
-        self._woken.wait(LOOK_S)
-        interruption.check()
-        if self._gateway.catalog.archive.timeline != self._timeline.name:
-            raise OperationalError(
-                "the archive was turned off, or has begun another timeline",
-                sqlstate="55000",
-                hint="With an archive, begin anew by SUBSCRIBE TO … WITH SNAPSHOT.",
-            )
 
     def _check(self) -> None:
         interruption.check()
@@ -319,15 +297,3 @@ class Subscription:
     def _wake(self) -> None:
         self._woken.set()
         duck.interrupt(self._decoder.connection)
-
-
-def over_groups(key: Key) -> NotSupportedError:
-    """That a table cannot be followed, since groups have its rows."""
-    return NotSupportedError(
-        f"SUBSCRIBE cannot follow table {_name(*key)}: it is over groups, which have logs of their own",
-        hint="Only tables that every node has can be followed.",
-    )
-
-
-def _name(schema: str, name: str) -> str:
-    return written([name] if schema.lower() == "main" else [schema, name])

@@ -56,14 +56,17 @@ def test_each_kind_of_change_is_told_without_a_look_at_all_rows(tmp_path):
 
 
 @pytest.mark.usefixtures("without_scans")
-def test_an_upsert_meets_rows_by_any_key_and_may_change_it(tmp_path):
-    table = "CREATE TABLE t (id INTEGER PRIMARY KEY, twice AS (2 * id), mail VARCHAR UNIQUE) REFERENCE"
-    with archived(tmp_path, table, "INSERT INTO t VALUES (1, 'a')") as connection:
+def test_an_upsert_meets_rows_by_any_key_and_generated_columns_are_left_out(tmp_path):
+    table = (
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, number AS (mail::INTEGER), mail VARCHAR UNIQUE) REFERENCE"
+    )
+    with archived(tmp_path, table, "INSERT INTO t VALUES (1, '5')") as connection:
         start = now(connection)
         connection.execute(
-            "INSERT INTO t VALUES (?, ?) ON CONFLICT (mail) DO UPDATE SET mail = ?", [7, "a", "b"]
+            "INSERT INTO t VALUES (?, ?) ON CONFLICT (mail) DO UPDATE SET mail = ?", [7, "5", "6"]
         )
-        assert told(connection, start, "t") == [[("update", (1, 2, "a"), (1, 2, "b"))]]
+        run(connection, "ALTER TABLE t DROP number", "DELETE FROM t")
+        assert told(connection, start, "t") == [[("update", (1, "5"), (1, "6"))], [("delete", (1, "6"))]]
 
 
 def test_what_triggers_and_foreign_keys_do_is_part_of_the_transaction(tmp_path):

@@ -69,6 +69,21 @@ def test_progress_goes_on_while_only_other_tables_change(connection, monkeypatch
                 break
 
 
+def test_a_copy_that_runs_out_of_memory_is_made_anew_with_more(tmp_path, monkeypatch):
+    rows = "SELECT range AS id, md5(range::VARCHAR) AS v FROM range(1000)"
+    with archived(tmp_path, f"CREATE TABLE t AS {rows}", f"CREATE TABLE other AS {rows}") as connection:
+        start = now(connection)
+        run(connection, "DELETE FROM t WHERE id = 1", "CREATE VIEW between_batches AS FROM t")
+        run(connection, "UPDATE other SET v = repeat(v, 2000)", "DELETE FROM t WHERE id = 2")
+        monkeypatch.setattr(subscription, "LEAST_MEMORY_BYTES", 32 << 20)
+        monkeypatch.setattr(subscription, "MOST", 1 << 20)
+        made, make = [], subscription.Copy
+        monkeypatch.setattr(subscription, "Copy", lambda *given: made.append(given[-1]) or make(*given))
+        assert [[row[0] for _, row in changes] for changes in told(connection, start, "t")] == [[1], [2]]
+        assert made[0] == 32 << 20 < made[1]
+        assert copies(connection) == []
+
+
 def test_what_cannot_be_followed_is_refused(connection, tmp_path):
     start = now(connection)
     timeline, _ = start.split("/")
@@ -150,9 +165,14 @@ def test_it_takes_the_right_to_read_now_then_and_all_the_time(connection):
     run(connection, "GRANT SELECT ON t TO ada")
     assert sqlstate_of(ada, f"SUBSCRIBE TO t FROM '{before}' UNTIL NOW") == "42501"
     result = ada.execute("SUBSCRIBE TO t WITH SNAPSHOT")
-    assert result.fetchone()[4] == "snapshot"
+    granted, *_ = result.fetchone()
     run(connection, "REVOKE SELECT ON t FROM ada")
     assert until_error(result).sqlstate == "42501"
+    run(connection, "INSERT INTO t VALUES (2, NULL)", "DELETE FROM t", "GRANT SELECT ON t TO ada")
+    result = ada.execute(f"SUBSCRIBE TO t FROM '{granted}' UNTIL NOW")
+    assert result.fetchone()[4] == "progress"
+    with pytest.raises(duckraft.ProgrammingError, match="as it was"):
+        result.fetchone()
 
 
 def test_a_position_outlives_the_process_and_names_mean_what_they_do_in_the_session(tmp_path):
