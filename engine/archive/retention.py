@@ -143,10 +143,8 @@ def _keys(objects: Objects, folder: str) -> list[str]:
 def remove(objects: Objects, key: str) -> None:
     """An object, or a folder with all below it, such as the archives of a cluster's groups."""
     below = _keys(objects, key)
-    if not below or key.split("/")[-2] in (
-        BLOCKS,
-        LOG,
-    ):  # These have only objects, too many to ask about each.
+    has_only_objects = key.split("/")[-2] in (BLOCKS, LOG)  # Too many to ask about each.
+    if has_only_objects or not below:
         objects.delete(below or [key])
     else:
         for each in below:

@@ -101,6 +101,9 @@ def _started(weed: str, folder: Path, ports: list[int]) -> Iterator[subprocess.P
             yield process
         finally:
             process.kill()
+            for port in ports:  # It has no option for where these are.
+                for socket in Path("/tmp").glob(f"seaweedfs-*-grpc-{port}.sock"):
+                    socket.unlink(missing_ok=True)
 
 
 def _client(port: int) -> Any:
@@ -118,7 +121,9 @@ def _takes_objects(client: Any, process: subprocess.Popen[bytes]) -> bool:
         try:
             if not client.list_buckets()["Buckets"]:
                 client.create_bucket(Bucket=BUCKET)
-            client.put_object(Bucket=BUCKET, Key="ready", Body=b"yes")
+            for _ in range(3):  # Once it has a volume it delays or fails writes, until it has run for 15 s.
+                client.put_object(Bucket=BUCKET, Key="ready", Body=b"yes")
+                time.sleep(0.1)
         except (exceptions.BotoCoreError, exceptions.ClientError):
             time.sleep(0.05)
         else:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -202,8 +203,9 @@ def test_in_a_directory_nothing_is_left_of_a_timeline(tmp_path: Path) -> None:
 
 @pytest.mark.timed
 def test_in_s3_nothing_is_left_of_a_timeline(s3: Seaweed) -> None:
-    objects = Objects.open(s3.location("retention"))
+    prefix = uuid.uuid4().hex
+    objects = Objects.open(s3.location(prefix))
     old, current = history(objects, range(1)), history(objects, range(1, 3))
     expire(current, DAY_S, at(9))
     assert days_of(current) == [2]
-    assert "Contents" not in s3.client.list_objects_v2(Bucket="backups", Prefix=f"retention/{old.name}/")
+    assert "Contents" not in s3.client.list_objects_v2(Bucket="backups", Prefix=f"{prefix}/{old.name}/")

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager
@@ -27,7 +28,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage.log_clock import now_us
 from tests.cluster.disks import Disk, can_mount
-from tests.engine.archive.seaweed import seaweed, use_made_up_credentials
+from tests.engine.archive.seaweed import use_made_up_credentials
 from tests.engine.coordination.patience import PATIENCE_S, until
 
 pytestmark = pytest.mark.timed
@@ -150,9 +151,9 @@ def fault(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
             yield Fault(str(disk.seen_from_here), partial(between, disk.fill, disk.free), "No space left")
     else:
         use_made_up_credentials(monkeypatch)
-        with seaweed(tmp_path) as s3:
-            stop, go_on = (partial(s3.process.send_signal, one) for one in (signal.SIGSTOP, signal.SIGCONT))
-            yield Fault(s3.location("shop"), partial(between, stop, go_on), "")
+        s3 = request.getfixturevalue("s3")
+        stop, go_on = (partial(s3.process.send_signal, one) for one in (signal.SIGSTOP, signal.SIGCONT))
+        yield Fault(s3.location(uuid.uuid4().hex), partial(between, stop, go_on), "")
 
 
 @pytest.fixture
