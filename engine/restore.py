@@ -15,8 +15,9 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
+from .archive.changes import Changes
 from .archive.objects import Objects
-from .archive.timeline import BaseBackup, timelines
+from .archive.timeline import BaseBackup, Timeline, timelines
 from .backup.clusters import ClusterArchive, Restoration
 from .backup.restoring import LATEST, Target, choose, position_of
 from .backup.standby.making import make_standby
@@ -82,7 +83,7 @@ def restore(
     transaction = before if to is None else to if _TRANSACTION.fullmatch(str(to)) else None
     if transaction is not None:
         found, position = position_of(objects, str(transaction), timeline)
-        target = Target(position=position if before is None else position - 1)
+        target = Target(position=position) if before is None else _just_before(found, position)
     else:
         target = LATEST if to is None else Target(moment_us(str(to)))
         found, _ = choose(objects, target, timeline)
@@ -108,6 +109,14 @@ def list_backups(
             reaches = [(base, part.reach(base)) for base in part.bases()]
             listed += [Listed(one.name, name, base, reach.until_us) for base, reach in reaches if reach]
     return listed
+
+
+def _just_before(timeline: Timeline, position: int) -> Target:
+    """By its time, too: groups go on committing, however long ago the commit before it was."""
+    _, base = choose(timeline.objects, Target(position=position - 1), timeline.name)
+    with Changes(timeline, base.start) as changes:
+        time_us = next(one.time_us for one in changes.read() if one.position >= position)
+    return Target(time_us - 1, position - 1)
 
 
 def _settle(path: Path, outline: Outline, threads: int | None, memory_limit: str | None) -> None:

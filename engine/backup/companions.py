@@ -23,6 +23,9 @@ class Companion(Protocol):
     def statuses(self, own: Status) -> Mapping[str, Status]:
         """How its parts are, by what messages call them. It asks nobody. own: the database's."""
 
+    def reached_us(self) -> float:
+        """The latest time to which all its parts can be restored; 0 if that is not known, infinity without parts."""
+
 
 class Companions(list[Companion]):
     """Those of a database: `gateway.shared(Companions)`."""
@@ -34,6 +37,10 @@ class Companions(list[Companion]):
         """Have each do so. Raises errors.Error."""
         for one in self:
             one.back_up(is_whole=is_whole)
+
+    def behind_s(self, now_us: int) -> float:
+        """By how much the retention must be longer, or the last moment that all have reached might expire."""
+        return (now_us - min([now_us, *(one.reached_us() for one in self)])) / 1e6
 
     def with_theirs(self, own: Status) -> Status:
         """An archive is as good as its worst part."""

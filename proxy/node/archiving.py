@@ -8,6 +8,7 @@ Leaves to others: where all that lies (`duckraft.engine.backup.outlines`), what 
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -120,16 +121,29 @@ class ClusterArchiving:
             found[f'the group "{group.name}"'] = status
         return found
 
+    def reached_us(self) -> float:
+        """As `Companion.reached_us`."""
+        heard = (self._heard.get(group.id) for group in self._groups.known())
+        inside = f"/{self._gateway.catalog.archive.timeline}/"  # Not what it has told of an earlier one.
+        return min(
+            (
+                _reached_us(one.status) if one and one.status and inside in one.status.location else 0
+                for one in heard
+            ),
+            default=math.inf,
+        )
+
     def _keep_up(self) -> None:
         """Hear how all are, and have those catch up that were behind another's commits at the last look."""
         guests, archiver = self._groups.guests(), archiver_of(self._gateway)
-        if not guests:
-            return
         told = {"": archiver.own_status()}
+        if not guests or not told[""].until_us:  # They look for the timeline before they begin.
+            return
         if told[""].until_us < self._wanted_us:
             with suppress(Error):
                 archiver.flush(_NUDGE_S)
-        wish = Wish(self._gateway.catalog.archive, flush_s=_NUDGE_S, until_us=self._wanted_us)
+        reached_us = int(min(_reached_us(told[""]), self.reached_us()))
+        wish = Wish(self._gateway.catalog.archive, self._wanted_us, _NUDGE_S, reached_us=reached_us)
         for guest in guests:
             with suppress(Error):
                 told[guest.group.id] = self._tell(guest, wish)
@@ -205,6 +219,10 @@ class ClusterArchiving:
         return Outline(
             {name: text for name, text in self._settings().items() if name in SETTINGS}, tuple(groups)
         )
+
+
+def _reached_us(status: Status) -> int:
+    return status.until_us if status.backup_us and not status.gaps else 0
 
 
 def _may_pass(error: Error) -> bool:

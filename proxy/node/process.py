@@ -128,7 +128,7 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             note = partial(duties.events.note, "balancing", options.member.name)
             running.callback(Balancer(member.data.database, note).close)
         else:
-            archiving[0].gateway = member.data.replica.gateway
+            archiving[0].know(member.data.replica.gateway)
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
             member.data.replica.pacing.rest_s = _GROUP_REST_S
             warm_up(member.data.database, allows_files=options.clients.allow_files)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.changes import Changes, Commit
 from duckraft.engine.archive.timeline import moment
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.outlines import (
@@ -103,6 +104,17 @@ def test_the_latest_moment_is_the_last_that_all_have_reached(played: Played, tmp
     assert Outline.in_directory(done.path) == Outline({"cluster_name": "first"}, GROUPS)
     ends = {one.group: one.until_us for one in list_backups(played.archive)}
     assert done.time_us == ends["west"] < min(ends[""], ends["East"])
+
+
+def test_groups_go_up_to_a_transaction_however_long_the_home_was_idle(played: Played, tmp_path: Path) -> None:
+    played.run("e", "INSERT INTO t VALUES (1)")
+    played.run("", "BEGIN", "INSERT INTO t VALUES (1)", "COMMIT")
+    played.run("w", "INSERT INTO t VALUES (1)")
+    played.flush()
+    with Changes(played.timeline, played.timeline.bases()[0].start) as changes:
+        *_, mistake = (one.transaction for one in changes.read() if isinstance(one, Commit))
+    done = restore(played.archive, tmp_path / "copy", before=mistake, threads=1)
+    assert rows_in(done.path) == [(0, 0), (1, 0), (0, 0)]
 
 
 def test_a_dropped_group_goes_with_the_last_base_backup_that_may_need_it(played: Played) -> None:

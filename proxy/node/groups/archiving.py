@@ -10,13 +10,14 @@ import json
 import math
 import threading
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.admin.clustered import cluster_of
+from duckraft.engine.backup.companions import Companions
 from duckraft.engine.catalog.archiving import ArchiveSettings
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.gateway import Gateway
@@ -40,7 +41,8 @@ _ANSWER_S, _ALIVE_S = 2.0, 0.25
 class Wish:
     """settings: of the home database. until_us: how far the archive is to go; flush_s: for how long that is waited for.
 
-    backs_up: whether a base backup is to be taken; is_whole: of new pieces only.
+    backs_up: whether a base backup is to be taken; is_whole: of new pieces only. reached_us: how far the archives of
+    all parts of the cluster go.
     """
 
     settings: ArchiveSettings
@@ -48,6 +50,7 @@ class Wish:
     flush_s: float = 0.0
     backs_up: bool = False
     is_whole: bool = False
+    reached_us: int = 0
 
 
 def archiver_of(gateway: Gateway) -> Archiver:
@@ -84,21 +87,40 @@ def _ask(guest: Guest, wish: Wish) -> Any:
 
 
 class GroupArchiving:
-    """What a node of a group does about wishes. Others may tell it some from the moment that it is made."""
+    """What a node of a group does about wishes. Others may tell it some from the moment that it is made.
+
+    It is a `Companion` of the group's database, for the rest of the cluster.
+    """
 
     def __init__(self, links: Links) -> None:
-        self.gateway: Gateway | None = None
-        """To be set once the node takes part."""
+        self._gateway: Gateway | None = None
+        self._reached_us = 0
         self._configuring = threading.Lock()
         links.serve(_SERVICE, self._answer)
 
+    def know(self, gateway: Gateway) -> None:
+        """The node takes part."""
+        gateway.shared(Companions).append(self)
+        self._gateway = gateway
+
+    def back_up(self, *, is_whole: bool) -> None:
+        """The home cluster sees to the others."""
+
+    def statuses(self, own: Status) -> Mapping[str, Status]:  # noqa: ARG002
+        """And tells of them."""
+        return {}
+
+    def reached_us(self) -> float:
+        """As `Companion.reached_us`."""
+        return self._reached_us
+
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
-        if self.gateway is None or not cluster_of(self.gateway).is_primary:
+        if self._gateway is None or not cluster_of(self._gateway).is_primary:
             raise not_primary("another one keeps the archive")
         told = json.loads(request)
         id_, wish = told.pop("id"), Wish(**told | {"settings": ArchiveSettings(**told["settings"])})
         with ThreadPoolExecutor(1, "duckraft-archive") as beside:
-            done = beside.submit(self._fulfil, self.gateway, id_, wish)
+            done = beside.submit(self._fulfil, self._gateway, id_, wish)
             while not wait([done], _ALIVE_S).done:
                 yield b""
             yield json.dumps({"status": done.result(), "time_us": CLOCK.last_us}).encode()
@@ -110,10 +132,21 @@ class GroupArchiving:
         from duckraft.engine.archive.objects import Objects
         from duckraft.engine.backup.outlines import group_location
 
-        wanted = asdict(wish.settings)
-        location = group_location(wanted["location"], wanted.pop("timeline"), id_)
+        home = wish.settings
+        location = Objects.open(group_location(home.location, home.timeline, id_)).location
+        # Else a directory would be made on a machine that does not have the cluster's, where no restore finds it.
+        if location != gateway.catalog.archive.location and not Objects.open(home.location).names(
+            home.timeline
+        ):
+            raise OperationalError(
+                f'its primary does not find the timeline {home.timeline} in "{home.location}"',
+                sqlstate="58P01",
+            )
         CLOCK.pass_by(wish.until_us)
-        self._configure(gateway, wanted | {"location": Objects.open(location).location})
+        self._reached_us = wish.reached_us
+        wanted = asdict(replace(home, location=location))
+        del wanted["timeline"]
+        self._configure(gateway, wanted)
         archiver = archiver_of(gateway)
         if wish.backs_up:
             archiver.back_up(is_whole=wish.is_whole)
