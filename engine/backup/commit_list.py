@@ -60,8 +60,15 @@ def last_commits(
 
 
 def _of_commit(commit: Commit) -> list[_Deed]:
-    deeds = (_of_statement(operation.sql[:_HEAD]) for _, operation in commit.operations())
+    deeds = (_of_statement(_head(operation.sql)) for _, operation in commit.operations())
     return [deed for deed in dict.fromkeys(deeds) if deed is not None]
+
+
+def _head(sql: str) -> str:
+    head = sql[:_HEAD]
+    if "--" in head or "/*" in head:
+        return " ".join(lexeme.text for lexeme in significant(sql)[:_HEAD])
+    return sql.lstrip()[:_HEAD]
 
 
 @lru_cache(maxsize=1024)
@@ -74,7 +81,7 @@ def _of_statement(sql: str) -> _Deed | None:
         return None
     key = None if REPLACEMENT in sql else _key(name_of_target(sql))
     verb = "CREATE INDEX" if words in (["CREATE", "INDEX"], ["CREATE", "UNIQUE"]) else words[0]
-    return None if key is None or key[0].startswith("duckraft") else (verb, key)
+    return None if key is None or key[0].partition("_")[0] == "duckraft" else (verb, key)
 
 
 def _key(name: tuple[str, ...] | None) -> _Key | None:

@@ -106,7 +106,7 @@ class Relay:
             self._look(timeline, sends=sends)
         for segment in self.spool.waiting:
             coverage = self.coverage
-            if coverage is None or self._is_ended:
+            if coverage is None:
                 return
             is_newest = coverage.tip is None or segment.goes_further_than(coverage.tip)
             if is_newest and not (sends or self.is_leaving):

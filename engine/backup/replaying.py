@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 
 from ..archive.changes import CatalogChange, Change, Commit
@@ -20,6 +21,7 @@ from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
 from ..replication.following import follow
 from ..running.defining.recovery import attach_shards
+from ..shards.definitions import last_change
 from ..shards.names import use_shard
 from ..storage import duck, interruption, operations, settings
 from ..storage.directory import DataDirectory
@@ -47,6 +49,7 @@ class Replayed:
         self._catalog_position = base.catalog_position
         self._connections: dict[int, duck.Connection] = {}
         self._unwritten_bytes = 0
+        self._before_pending: Catalog | None = None
 
     @classmethod
     def open(
@@ -89,9 +92,25 @@ class Replayed:
                 self._commit(commits)
                 commits, size_bytes = [], 0
             if isinstance(change, CatalogChange) and change.position > self._catalog_position:
+                if self.gateway.catalog.pending is None:
+                    self._before_pending = self.gateway.catalog
                 follow(self.gateway, catalog_in(change.data), lambda: None, is_shown=False)
                 self._catalog_position = change.position
         self._commit(commits)
+
+    def committed_catalog(self) -> Catalog:
+        """The catalog without a change that is noted in it and has reached no shard: opening would make that.
+
+        Raises errors.Error.
+        """
+        noted, before = self.gateway.catalog, self._before_pending
+        if noted.pending is None or before is None:
+            return noted
+        homes = (home for home, _ in noted.pending.statements)
+        if any(last_change(self.gateway.instance, home) >= noted.pending.number for home in homes):
+            return noted
+        drawn = {one.key: one for one in noted.sequences}  # Others may have got more numbers meanwhile.
+        return replace(before, sequences=tuple(drawn.get(one.key, one) for one in before.sequences))
 
     def checkpoint(self) -> None:
         """Bring all that was applied into the files. Raises errors.Error."""

@@ -131,7 +131,7 @@ def restore(
             cut = _Cut(changes, base, target)
             replayed.apply(cut)
         replayed.checkpoint()
-        catalog = replayed.gateway.catalog
+        catalog = replayed.gateway.catalog if target == LATEST else replayed.committed_catalog()
         try:
             sync_directory(path / SHARDS_NAME)
         except OSError as error:

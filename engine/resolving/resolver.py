@@ -191,8 +191,7 @@ class Resolver:
             return False
         # First by what this node knows: the lists are wanted, too, when no primary answers.
         name, catalog = words[1].lower(), self._context.gateway.catalog
-        named = (one.name.lower() for one in (*catalog.listed_tables(), *catalog.definitions))
-        if name not in {*named, *self._context.temporaries}:
+        if name not in {*(one[-1] for one in catalog.objects()), *self._context.temporaries}:
             return False
         self._has_names = True
         return not self.undefined([name])

@@ -48,7 +48,7 @@ def _sql(table: str, columns: Sequence[Column]) -> str:
 
 
 def _value(column: Column) -> str:
-    name = quote_identifier(column.name)
+    name = f"TRY({quote_identifier(column.name)})"  # A generated column may fail for a row.
     if column.type in ("FLOAT", "DOUBLE"):
         name = f"({name} + 0)"
     elif column.type == "INTERVAL":

@@ -74,7 +74,7 @@ def restore_table(
     name: Name | None,
 ) -> RestoredTable:
     """As `Backups.restore_table`. own: the timelines of the database. Raises errors.Error."""
-    _check_is_free(gateway, name or table, table)
+    _check_is_free(gateway, name or table, is_own=folded(name or table) == folded(table))
     timeline, base = base_for(own, target)
     with scratch_place(gateway) as place:
         restored = place.restore(timeline, base, target)
@@ -84,7 +84,7 @@ def restore_table(
             fate = Fate(former)
             fate.follow(catalogs_behind(restored, own[own.index(timeline) :], place.folder))
             fate.follow([gateway.catalog])
-            _check_is_free(gateway, name, table)
+            _check_is_free(gateway, name, is_own=folded(name) == folded(table) and not fate.has_successor)
             plan = Plan(gateway, former, fate, name)
             # As one that another node has sent, it fails here if this node ceases to be the primary.
             client = Client(
@@ -98,15 +98,16 @@ def restore_table(
     return RestoredTable(shown(name), rows, datetime_of(restored.time_us), plan.notices)
 
 
-def _check_is_free(gateway: Gateway, name: Name, table: Name) -> None:
+def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
+    """is_own: whether no other table has had the name since."""
     if (RELATION, *folded(name)) in gateway.catalog.objects():
         raise ProgrammingError(
             f'"{shown(name)}" already exists, and a restore overwrites nothing',
             sqlstate="42P07",
-            hint=f"Give it a name that is free: RESTORE TABLE … AS {quote_identifier(f'{table[1]}_before')}",
+            hint=f"Give it a name that is free: RESTORE TABLE … AS {quote_identifier(f'{name[1]}_before')}",
         )
     # A view whose table is gone would read this one with its owner's rights, for whoever may read the view.
-    for one in () if folded(name) == folded(table) else gateway.catalog.definitions:
+    for one in () if is_own else gateway.catalog.definitions:
         named = {(lexeme.string or lexeme.identifier).lower() for lexeme in significant(one.sql)}
         if one.kind not in ("SCHEMA", "TYPE") and name[1].lower() in named:
             raise ProgrammingError(

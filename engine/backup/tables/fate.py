@@ -57,6 +57,9 @@ class Fate:
     """Follows a table and its sequences through the catalogs that came later."""
 
     def __init__(self, former: FormerTable) -> None:
+        self.has_successor = False
+        """Whether something else has had the table's name since."""
+        self._key = former.table.key
         self._then = self._before = former.catalog
         self._sequences = {one.kept.key: one for one in former.sequences}
         self._last = {key: one.kept.reserved for key, one in self._sequences.items()}
@@ -66,13 +69,13 @@ class Fate:
         self._rights = {key: Rights.on((RELATION, *key), former.catalog.access) for key in self._names}
 
     def follow(self, catalogs: Iterable[Catalog]) -> None:
-        """Hear of later catalogs, in their order, for as long as they have something to tell."""
+        """Hear of later catalogs, in their order."""
         for catalog in catalogs:
             self._note_numbers(catalog)
             if catalog.uncommitted is None:
                 self._note_rights(catalog)
-            if not self._names:
-                return
+            if self._names.get(self._key) != self._key and (RELATION, *self._key) in catalog.objects():
+                self.has_successor = self.has_successor or catalog.uncommitted is None
 
     def rights(self, key: Name) -> Rights:
         """Those that the table, or one of its sequences, gets back."""

@@ -102,3 +102,14 @@ def admin(checker: Checker, statement: Statement) -> None:
         )
     if command is not None and command.right is not None:
         checker.judge.require(command.right)
+    if command is not None and command.words == ("RESTORE", "TABLE"):
+        names = command.grammar.parse(statement.text).names
+        if "name" in names and not _is_usual_name(names["name"], names["table"]):
+            checker.judge.require(
+                Right.DEFINE
+            )  # A new name can hide another, of a file or of another schema.
+
+
+def _is_usual_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:
+    is_beside = len(name) == 1 or name[:-1] == table[:-1]
+    return is_beside and name[-1].lower().rstrip("0123456789") == f"{table[-1].lower()}_before"

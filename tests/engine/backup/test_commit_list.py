@@ -33,3 +33,6 @@ def test_commits_are_told_by_verbs_and_tables(tmp_path: Path) -> None:
         assert did("OF u LIMIT 1") == ["REPLACE TABLE u"]
         truncate = db.database.backups.commits("u")[2]
         assert db.database.backups.restore_table("u", truncate, name="v").rows == 1
+        db.run("CREATE SCHEMA duckraftish", "CREATE TABLE duckraftish.w AS SELECT 1 AS k")
+        db.run(f"/* {'long ' * 300} */ UPDATE duckraftish.w SET k = 2")
+        assert did("LIMIT 1") == ["UPDATE duckraftish.w"]

@@ -81,3 +81,10 @@ def test_a_damaged_or_missing_object_is_named(db: Archived, folder: str) -> None
     file.unlink()
     assert error_of(db.session, "VERIFY BACKUP").sqlstate == ("58P01" if folder == "blocks" else "XX001")
     assert error_of(db.session, "VERIFY BACKUP '../x'").sqlstate == "42704"
+
+
+def test_a_generated_column_that_fails_for_a_row_is_no_difference(tmp_path: Path) -> None:
+    with archived_in(tmp_path) as db:
+        db.run("CREATE TABLE t (s VARCHAR, n AS (CAST(s AS INTEGER)))", "INSERT INTO t VALUES ('1')")
+        db.run("UPDATE t SET s = 'secret'")
+        assert db.database.backups.verify().result == "same"

@@ -180,6 +180,27 @@ def test_the_built_in_role_restores_for_others_and_gains_nothing(db: Archived) -
     db.user("owner").execute("DROP TABLE t")
 
 
+def test_the_built_in_role_gets_no_rows_by_a_view_or_by_a_name(db: Archived) -> None:
+    db.run("CREATE USER keeper IN ROLE duckraft_backup", "CREATE TABLE t AS SELECT 'secret' AS v")
+    moment = now()
+    db.run("DROP TABLE t", "CREATE TABLE t (v VARCHAR)", "CREATE VIEW lent AS FROM t")
+    db.run("GRANT SELECT ON lent TO keeper", "DROP TABLE t")
+    keeper = db.user("keeper")
+    for name, sqlstate in (("", "42P07"), ("AS pg_class", "42501"), ('AS "data.csv"', "42501")):
+        assert error_of(keeper, f"RESTORE TABLE t AS OF {moment} {name}").sqlstate == sqlstate
+    assert keeper.execute(f"RESTORE TABLE t AS OF {moment} AS t_before2").fetchall()[0][:2] == (
+        "t_before2",
+        1,
+    )
+
+
+def test_before_the_commit_of_an_alter_a_table_is_as_it_was(db: Archived) -> None:
+    db.run("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)", "INSERT INTO t VALUES (1, 'kept')")
+    ((position, *_),) = db.run("ALTER TABLE t DROP COLUMN v", "SHOW COMMITS OF t LIMIT 1")
+    assert db.run(f"RESTORE TABLE t BEFORE POSITION {position} AS u", "FROM u") == [(1, "kept")]
+    assert db.run(f"RESTORE TABLE t BEFORE POSITION {position + 1} AS w", "FROM w") == [(1,)]
+
+
 def test_a_trigger_whose_owner_is_gone_does_not_become_a_superusers(db: Archived) -> None:
     db.run("CREATE USER ada", "GRANT DEFINE ON SYSTEM TO ada")
     db.run("CREATE TABLE seen (k INTEGER)", "GRANT INSERT ON seen TO ada")
