@@ -303,7 +303,8 @@ class Archiver:
             state = run.relay.base, retention_s, time.monotonic() // _EXPIRY_S
             if state != expired and run.source.sends:
                 with run.troubles.noted("retention"):
-                    expire(run.timeline(), retention_s, now_us())
+                    behind_s = self._gateway.shared(Companions).behind_s(now_us())
+                    expire(run.timeline(), retention_s + behind_s, now_us())
                     expired = state
 
     def _leave_foreign(self, run: _Run) -> None:
