@@ -178,7 +178,7 @@ class MergedLogs:
             if time_us <= after or kind is EntryKind.COMMIT_PREPARED:  # The deciding shard's entry says it.
                 continue
             if kind is EntryKind.COMMIT:
-                parts = ((number, records.decode_commit(entry.body).operations),)
+                parts = ((number, records.operations_of_commit(entry.body)),)
                 yield time_us, time_us, Kind.COMMIT, entry.transaction, parts
             elif kind is EntryKind.ABORT:
                 yield time_us, time_us, Kind.ABORT, entry.transaction, ()

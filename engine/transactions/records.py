@@ -53,6 +53,11 @@ def decode_commit(body: bytes) -> CommitBody:
     return CommitBody(participants, body[end:])
 
 
+def operations_of_commit(body: bytes) -> bytes:
+    """Those of a COMMIT that is known to be whole, without the cost of its participants."""
+    return body[_COUNT.size + _SHARD.size * _COUNT.unpack_from(body)[0] :]
+
+
 def encode_prepare(deciding: int, participants: tuple[int, ...], operations: bytes) -> tuple[bytes, ...]:
     """The parts of a PREPARE's body; the operations are not copied."""
     return _SHARD.pack(deciding) + _encode_shards(participants), operations
