@@ -17,7 +17,7 @@ from operator import itemgetter
 from ...archive.changes import Change, Commit
 from ...archive.timeline import Timeline, moment
 from ...catalog.model import Table
-from ...errors import Error, OperationalError, ProgrammingError
+from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
 from ...gateway.gateway import Gateway
 from ...results.row_source import BATCH_ROWS
 from ...sql.subscribe import GOES_ON, LEADING, RowKind, written
@@ -292,7 +292,9 @@ class Subscription:
 
     def _check_open(self) -> None:
         if self._is_closed:
-            raise OperationalError("the subscription was closed", sqlstate="57P01") from None
+            raise QueryCanceledError(
+                "the subscription was ended with its session", sqlstate="57P01"
+            ) from None
 
     def _wake(self) -> None:
         self._woken.set()

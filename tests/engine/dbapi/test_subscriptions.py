@@ -67,8 +67,9 @@ def test_kill_ends_a_subscription_for_good_and_so_does_a_server_that_stays_away(
         running = "SELECT session FROM duckraft.sessions WHERE statement = ?"
         ((session,),) = own.execute(running, ['SUBSCRIBE TO "t"']).fetchall()
         run(own, f"KILL SESSION '{session}'")
-        with pytest.raises(duckraft.OperationalError, match="administrator"):
+        with pytest.raises(duckraft.Error) as caught:
             next_changes(killed)
+        assert not caught.value.retryable
         server.stop()
         with pytest.raises(duckraft.OperationalError):
             next_changes(left)

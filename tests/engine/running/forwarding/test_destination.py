@@ -19,6 +19,8 @@ PLACES = [
     (StatementKind.ATTACHMENT, "ATTACH 'x.db' AS x", Destination.HERE),
     (StatementKind.ADMIN, "KILL SESSION 's1'", Destination.HERE),
     (StatementKind.PARTITIONS, "PARTITIONS OF 'FROM t'", Destination.HERE),
+    (StatementKind.SUBSCRIBE, "SUBSCRIBE TO t", Destination.HERE),
+    (StatementKind.SUBSCRIBE, "SUBSCRIBE POSITION", Destination.PRIMARY),
     (StatementKind.TRANSACTION, "BEGIN", Destination.HERE),
     (StatementKind.PREPARED, "EXECUTE p(1)", Destination.HERE),
     (StatementKind.PREPARED, "PREPARE p AS INSERT INTO t VALUES (1)", Destination.LISTING),
