@@ -55,9 +55,9 @@ def _load(_chance: random.Random, number: int) -> list[str]:
 def _columns(_chance: random.Random, number: int) -> list[str]:
     return [
         f"ALTER TABLE events ADD COLUMN c{number} DOUBLE DEFAULT random()",
-        f"UPDATE kinds SET name = name || '{number}'",
         f"CREATE INDEX i{number} ON kinds (name)",
         f"DROP INDEX i{number}",
+        f"UPDATE kinds SET name = name || '{number}'",
         f"ALTER TABLE events RENAME COLUMN c{number} TO d{number}",
         f"UPDATE events SET what = d{number}",
         f"ALTER TABLE events DROP COLUMN d{number}",
