@@ -94,9 +94,8 @@ def _expire_pieces(timeline: Timeline, kept: list[BaseBackup], now_us: int) -> N
 def _expire_log(timeline: Timeline, start: int, end_us: int) -> None:
     """What is before the oldest base backup. While nothing is written, all segments end at its `start`."""
     before = [one for one in _segments(timeline, end_us) if one.last <= start and one.until_us < end_us]
-    timeline.objects.delete(
-        map(timeline.key, before[:-1])
-    )  # The last one tells that the log reaches `start`.
+    # The last one stays, to tell that the log reaches `start`.
+    timeline.objects.delete(map(timeline.key, before[:-1]))
 
 
 def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> None:
