@@ -16,6 +16,7 @@ from ..storage import duck
 from ..types import quote_identifier
 from .gateway import Gateway
 from .home import HOME
+from .names import REPLACEMENT
 
 
 def show_change(gateway: Gateway, before: Catalog) -> None:
@@ -35,7 +36,9 @@ def hide_gone(gateway: Gateway, before: Catalog, after: Catalog) -> None:
             _drop(gateway, definition)
     ready = {table.key for table in after.ready_tables()}
     for table in before.ready_tables():
-        if table.key not in ready:
+        # The view of one that is being replaced stays, if it will find all rows of the other once that has its name.
+        other = after.table(table.schema, table.name + REPLACEMENT)
+        if table.key not in ready and (other is None or other.homes != table.homes):
             gateway.views.hide(table)
     for key, one in before.grouped.items():
         if key not in after.grouped:
@@ -61,11 +64,16 @@ def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
         if sequences.get(sequence.key) != sequence.sql:
             gateway.sequences.make(sequence)
     shown = set(_versions(before.ready_tables()))
-    for table in after.ready_tables():
+    for table in shown_tables(after):
         if (table.key, table.version) not in shown:
             gateway.views.show(table)
     gateway.views.await_definitions(each for each in new if each.kind not in ("TYPE", "SCHEMA"))
     _show_comments(gateway, before, after)
+
+
+def shown_tables(catalog: Catalog) -> list[Table]:
+    """Those that have views. A replacement has none: the shards may call it otherwise by now."""
+    return [table for table in catalog.ready_tables() if not table.name.endswith(REPLACEMENT)]
 
 
 def _show_comments(gateway: Gateway, before: Catalog, after: Catalog) -> None:

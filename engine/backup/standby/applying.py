@@ -18,7 +18,7 @@ from dataclasses import astuple, replace
 from itertools import groupby
 
 from ...archive.changes import CatalogChange, Change, Commit
-from ...catalog.model import REFERENCE_SHARD, Catalog, PendingChange
+from ...catalog.model import REFERENCE_SHARD, Catalog, PendingChange, TableState
 from ...catalog.standby import Place, Source
 from ...catalog.store import decode, encode
 from ...errors import Error, LockTimeoutError, LogDamagedError, NotSupportedError, SerializationError
@@ -27,7 +27,8 @@ from ...gateway.gateway import Gateway
 from ...replication.following import follow
 from ...running.defining.objects import finish_logs
 from ...running.defining.shard_changes import settled_in_standby
-from ...shards.definitions import last_change
+from ...running.defining.tables import replacement
+from ...shards.definitions import is_on, last_change
 from ...shards.followed import begin_following, followed, note_followed
 from ...storage.operations import Operation, apply, joined
 from ...testing import crashpoints
@@ -200,6 +201,20 @@ class Applier:
         self._waiting_bytes += commit.size_bytes
         if is_alone or len(self._waiting) >= TOGETHER or self._waiting_bytes >= TOGETHER_BYTES:
             self.finish()
+        if is_alone:
+            self._conclude_replacement()
+
+    def _conclude_replacement(self) -> None:
+        """Show a table under the name that its shards have given it. The source's catalog may be long in coming."""
+        gateway = self._gateway
+        with self._turn, gateway.write_lock:
+            for table in gateway.catalog.tables.values():
+                aside = replacement(gateway, table) if table.state is TableState.DROPPING else None
+                if aside is not None and not is_on(gateway.instance, aside, aside.placements[0]):
+                    concluded = gateway.catalog.without_table(aside).with_table(
+                        replace(aside, name=table.name)
+                    )
+                    self._put_in_force(concluded, self.place)
 
     def _commit(self, commits: Sequence[Commit]) -> None:
         place, is_run = _place_at(commits[-1]), False

@@ -14,6 +14,7 @@ from ...catalog.model import Table, TableState
 from ...errors import Error
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
+from ...gateway.showing import shown_tables
 from ...storage import duck
 from ...storage.directory import DataDirectory
 from ...transactions.transaction import State
@@ -85,7 +86,7 @@ def show_all(gateway: Gateway, finish: Callable[[], None] = lambda: None) -> Non
         gateway.sequences.restore()
     definitions = gateway.catalog.definitions
     gateway.views.show_over_groups(gateway.catalog.grouped.values())
-    gateway.views.show_all(gateway.catalog.ready_tables())
+    gateway.views.show_all(shown_tables(gateway.catalog))
     gateway.views.await_definitions(known for known in definitions if known.kind in ("MACRO TABLE", "VIEW"))
 
 

@@ -153,6 +153,26 @@ def test_a_change_that_has_failed_halfway_is_as_the_shards_have_it(
         assert contents(pair.standby) == contents(pair.source)
 
 
+def test_a_table_that_is_replaced_is_there_behind_each_change(pair: Pair, by_hand: ByHand) -> None:
+    run(pair.source, "CREATE OR REPLACE TABLE t AS SELECT range AS id FROM range(99)")
+    changes, counts = by_hand.changes(), []
+    for end in range(len(changes)):
+        by_hand.apply(changes[: end + 1])
+        counts += run(pair.standby, "SELECT count(*) FROM t")
+    assert counts == [(9,)] * (len(changes) - 2) + [(99,)] * 2
+    assert contents(pair.standby) == contents(pair.source)
+
+
+def test_it_opens_between_the_commit_of_a_replacement_and_its_catalog(
+    pair: Pair, by_hand: ByHand, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run(pair.source, "CREATE OR REPLACE TABLE t AS SELECT range AS id FROM range(99)")
+    monkeypatch.setattr(Applier, "_conclude_replacement", lambda _: None)
+    by_hand.apply(by_hand.changes()[:-1])
+    pair.standby.close()
+    assert run(pair.standby, "PROMOTE NOWAIT", "SELECT count(*) FROM t") == [(99,)]
+
+
 def _shard_by_shard(commit: Commit) -> Iterator[Commit]:
     for offset, (number, data) in enumerate(commit.parts):
         parts = Parts(0, None)
