@@ -57,6 +57,8 @@ class AlertWatch:
         `OF_EACH_NODE`."""
         self.share: Callable[[], None] = lambda: None
         """Told whenever the board may have changed, before anybody hears of it; set there, too."""
+        self.is_moot: Callable[[AlertRule], bool] = lambda _: False
+        """Whether a rule is known to be false, so that a seldom look is enough."""
         self.often_s = OFTEN_S
         """How long it rests between two rounds; a test may want less."""
         self._rules = rules
@@ -139,6 +141,8 @@ class AlertWatch:
                 continue
             known, due_s = self._due.get(key, (None, 0.0))
             began_s = time.monotonic()
+            if self.is_moot(rule) and self._is_in(key, State.OK):
+                due_s += SELDOM_S
             if self._closing.is_set() or (known == rule and began_s < due_s):
                 continue
             is_second = key in self._late
@@ -146,7 +150,7 @@ class AlertWatch:
             if self._closing.is_set() or not self._is_for_me(key):
                 return  # The look may have been cancelled, or another node tells of it by now.
             self._late.discard(key)
-            if look.was_cut_short and not is_second and not self._is_failing(key):
+            if look.was_cut_short and not is_second and not self._is_in(key, State.FAILING):
                 self._late.add(key)
                 continue
             took_s = time.monotonic() - began_s
@@ -164,9 +168,9 @@ class AlertWatch:
         if self.is_on_duty():
             self.share()
 
-    def _is_failing(self, key: str) -> bool:
+    def _is_in(self, key: str, wanted: State) -> bool:
         state = self.board.state(key)
-        return state is not None and state.state is State.FAILING
+        return state is not None and state.state is wanted
 
     def _note_undelivered(self, event: AlertEvent, why: str) -> None:
         log.warning("alert %s: %s", event.name, why)

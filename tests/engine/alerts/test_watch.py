@@ -114,6 +114,23 @@ def test_only_a_rule_that_takes_too_long_twice_in_a_row_fails(
     assert patience == [False, True, False, True, False, False]
 
 
+def test_rules_about_an_archive_are_looked_at_often_only_where_there_is_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    looked: list[str] = []
+    with Database.open(tmp_path / "data") as database:
+        conditions, watch = Conditions(lambda _: database.session()), database.gateway.alerts
+        monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Look())
+        monkeypatch.setattr("duckraft.engine.alerts.watch._SHARE", 0)
+        watch.often_s = 0.0
+        for _ in range(3):
+            watch._look_round(conditions)
+        assert looked.count("archive_gap") == 1
+        database.backups.configure(str(tmp_path / "archive"))
+        watch._look_round(conditions)
+        assert looked.count("archive_gap") == 2
+
+
 def test_who_is_relieved_while_it_looks_tells_nothing(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
