@@ -17,11 +17,6 @@ class Lull:
         self._ends_at = time.monotonic() + duration_s
         self._ended = threading.Event()
 
-    @property
-    def is_over(self) -> bool:
-        """Whether transactions may begin."""
-        return self._ended.is_set() or time.monotonic() >= self._ends_at
-
     def wait(self) -> None:
         """Return when it is over."""
         self._ended.wait(self._ends_at - time.monotonic())
