@@ -4,6 +4,7 @@ database.tar.xz    embedded: definitions of all kinds, and changes that only the
 node.tar.xz        the only node of a cluster, ended as by a crash
 groups.tar.xz      of commit ee4b7c0d: a table over two groups, whose catalog has format 8
 keys.tar.xz        of commit 5afba04b: format 9, with foreign keys that DuckDB keeps and such of reference tables
+triggers.tar.xz    of commit ae007986: format 10, with a trigger, a key over shards, and entries without times
 """
 
 from __future__ import annotations
@@ -15,8 +16,10 @@ from pathlib import Path
 
 import pytest
 
+import duckraft
 from duckraft.engine.catalog.store import (
     FORMAT,
+    FORMAT_WITH_ARCHIVE,
     FORMAT_WITH_GROUPS,
     FORMAT_WITH_KEYS,
     FORMAT_WITH_PREPARED,
@@ -124,3 +127,16 @@ def test_foreign_keys_of_format_9_hold_and_can_be_made_anew(tmp_path: Path) -> N
     with Database.open(tmp_path / "keys") as database, database.session() as session:
         session.execute("DELETE FROM owner WHERE id = 1")
         assert rows(session, "FROM pet") == [(2, "b")]
+
+
+def test_a_database_of_format_10_gets_an_archive_and_comes_back_from_it(tmp_path: Path) -> None:
+    unpack("triggers", tmp_path)
+    with Database.open(tmp_path / "triggers") as database, database.session() as session:
+        assert format_of(tmp_path / "triggers") == FORMAT_WITH_KEYS
+        database.backups.configure(str(tmp_path / "archive"))
+        assert format_of(tmp_path / "triggers") == FORMAT_WITH_ARCHIVE
+        session.execute("INSERT INTO t VALUES (5, 'e')")
+    duckraft.restore(tmp_path / "archive", tmp_path / "restored")
+    with Database.open(tmp_path / "restored") as database, database.session() as session:
+        assert rows(session, "SELECT count(*), (SELECT count(*) FROM seen) FROM t") == [(5, 3)]
+        assert error_of(session, "INSERT INTO t VALUES (6, 'a')").sqlstate == "23505"
