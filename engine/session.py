@@ -318,10 +318,11 @@ class Session:
         return running
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
-        """Plan a query without running it."""
+        """Plan a query without running it. Raises errors.Error."""
         from .planner.plan import Plan
         from .planner.tier import Tier
 
+        self.catch_up()
         sql = self._as_meant(sql)
         self.set_aside()
         shard = queries.known_shard(self.context, sql, parameters)

@@ -74,6 +74,18 @@ def test_joins_need_nothing_moved_between_nodes(helping: Helping, session: Sessi
     assert helping.asked
 
 
+def test_a_node_that_is_behind_plans_with_the_tables_that_a_query_would_see(
+    nodes: Members, helping: Helping, session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def catch_up(*_: object, **__: object) -> None:
+        nodes.primary().run("CREATE TABLE IF NOT EXISTS late (k INTEGER) SHARD BY HASH (k)")
+        helping.me.caught_up()
+
+    monkeypatch.setattr(helping, "wait_readable", catch_up)
+    (fragment,) = session.plan("SELECT count(*) FROM late").fragments()
+    assert fragment.shards == (0, 1, 2, 3)
+
+
 def test_parameters_and_settings_go_along(session: Session) -> None:
     session.execute("SET TimeZone = 'Asia/Tokyo'")
     query = (
