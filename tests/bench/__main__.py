@@ -134,11 +134,11 @@ def tpch(
     """TPC-H queries 1–22: a ratio for each query and over all."""
     files = folder or data.default_folder(scale)
     if nodes is None:
-        fine = tpch_run.run(scale, shards, threads, runs, queries, check, files)
+        fine = tpch_run.run(scale, shards, threads, runs, queries, check, files).agreed
     elif of is not None:
         fine = tpch_grouped.run(scale, (nodes, of, replicas), threads, runs, queries, files)
     else:
-        fine = tpch_clustered.run(scale, nodes, threads, runs, queries, check, files)
+        fine = tpch_clustered.run(scale, nodes, threads, runs, queries, check, files).agreed
     if not fine:
         context.exit(1)
 

@@ -17,13 +17,13 @@ from duckraft.proxy.client import connect_remote
 from tests.cluster.processes import Cluster, Place, node
 
 from . import data
-from .run import measure
+from .run import Comparison, measure
 
 
 def run(
     scale: float, nodes: int, threads: int, runs: int, queries: Sequence[int], check: bool, folder: Path
-) -> bool:
-    """Print a line for each query and the totals; whether all answers agreed."""
+) -> Comparison:
+    """Print a line for each query and the totals."""
     files = data.generate(scale, folder).resolve()
 
     def program(place: Place) -> Sequence[str]:
@@ -53,6 +53,6 @@ def run(
                         f"TPC-H, scale {scale:g}: one DuckDB file in this process against a cluster of {nodes} nodes, "
                         f"{threads} threads each, medians of {runs} runs in turn, warm.\n"
                     )
-                    return measure(plain, session.execute, runs, queries, check)
+                    return measure(plain, session.execute, runs, data.queries(queries), check)
         finally:
             plain.close()

@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from duckraft.engine.types import quote_string
@@ -75,6 +75,11 @@ def tables() -> list[str]:
 def query(number: int) -> str:
     """The text of query 1–22 with the validation parameters."""
     return (_HERE / f"q{number:02}.sql").read_text(encoding="utf-8")
+
+
+def queries(numbers: Iterable[int]) -> dict[str, str]:
+    """The texts of queries by their names, such as `Q6`."""
+    return {f"Q{number}": query(number) for number in numbers}
 
 
 def load(execute: Callable[[str], object], definitions: str, folder: Path) -> None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import math
 import statistics
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import click
@@ -18,13 +20,38 @@ from ..answers import Answer, difference, ordering
 from ..measure import take_turns
 from . import data
 
-_HEADING = f"{'query':>5} {'DuckDB':>10} {'duckraft':>10} {'ratio':>6}"
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """How queries did. medians_s: of plain DuckDB and of the sharded database, by the name of the query.
+
+    agreed: whether all answers were the same; True if they were not compared.
+    """
+
+    medians_s: Mapping[str, tuple[float, float]]
+    agreed: bool
+
+    @property
+    def ratios(self) -> dict[str, float]:
+        """The time of each query, in times of plain DuckDB's."""
+        return {name: many / one for name, (one, many) in self.medians_s.items()}
+
+    @property
+    def mean(self) -> float:
+        """The geometric mean of the ratios."""
+        return statistics.geometric_mean(self.ratios.values())
+
+    @property
+    def totals_s(self) -> tuple[float, float]:
+        """For all queries, of plain DuckDB and of the sharded database."""
+        one, many = (math.fsum(side) for side in zip(*self.medians_s.values(), strict=True))
+        return one, many
 
 
 def run(
     scale: float, shards: int, threads: int, runs: int, queries: Sequence[int], check: bool, folder: Path
-) -> bool:
-    """Print a line for each query and the totals; whether all answers agreed (True if they were not compared)."""
+) -> Comparison:
+    """Print a line for each query and the totals."""
     files = data.generate(scale, folder)
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place:
         plain = duckdb.connect(str(Path(place) / "one.duckdb"), config={"threads": threads})
@@ -35,7 +62,7 @@ def run(
                 plain.execute("CHECKPOINT")
                 data.load(session.execute, data.schema(), files)
                 click.echo(_conditions(scale, shards, threads, runs))
-                return measure(plain, session.execute, runs, queries, check)
+                return measure(plain, session.execute, runs, data.queries(queries), check)
         finally:
             plain.close()
 
@@ -65,37 +92,28 @@ def measure(
     plain: duckdb.DuckDBPyConnection,
     execute: Callable[[str], Result],
     runs: int,
-    queries: Sequence[int],
+    queries: Mapping[str, str],
     check: bool,
-) -> bool:
-    """Print a line for each query and the totals; whether all answers agreed. execute: on the sharded database."""
-    medians: list[tuple[float, float]] = []
+) -> Comparison:
+    """Print a line for each query and the totals. execute: on the sharded database. queries: texts by name."""
+    medians: dict[str, tuple[float, float]] = {}
     agreed = True
-    click.echo(_HEADING)
-    for number in queries:
-        sql = data.query(number)
+    width = max(len(name) for name in ("query", *queries))
+    click.echo(f"{'query':>{width}} {'DuckDB':>10} {'duckraft':>10} {'ratio':>6}")
+    for name, sql in queries.items():
         contenders: dict[str, Callable[[], Answer]] = {
-            "plain": lambda sql=sql: plain_answer(plain, sql),  # type: ignore[misc]
-            "sharded": lambda sql=sql: sharded_answer(execute, sql),  # type: ignore[misc]
+            "plain": partial(plain_answer, plain, sql),
+            "sharded": partial(sharded_answer, execute, sql),
         }
         expected, got = contenders["plain"](), contenders["sharded"]()
         wrong = difference(expected, got, ordering(sql, expected.names)) if check else None
         times = take_turns(contenders, runs)
-        one, many = statistics.median(times["plain"]), statistics.median(times["sharded"])
-        medians.append((one, many))
-        click.echo(_line(f"{number}", one, many) + (f"  WRONG: {wrong}" if wrong else ""))
+        one, many = medians[name] = statistics.median(times["plain"]), statistics.median(times["sharded"])
+        line = f"{name:>{width}} {one * 1e3:7.1f} ms {many * 1e3:7.1f} ms {many / one:6.2f}"
+        click.echo(line + (f"  WRONG: {wrong}" if wrong else ""))
         agreed = agreed and wrong is None
-    _print_totals(medians)
-    return agreed
-
-
-def _print_totals(medians: Sequence[tuple[float, float]]) -> None:
-    """medians: in seconds, of plain DuckDB and of the sharded database, for each query."""
-    one, many = (math.fsum(side) for side in zip(*medians, strict=True))
-    mean = statistics.geometric_mean(sharded / plain for plain, sharded in medians)
-    click.echo(f"\ngeometric mean of the ratios {mean:.3f}")
+    comparison = Comparison(medians, agreed)
+    one, many = comparison.totals_s
+    click.echo(f"\ngeometric mean of the ratios {comparison.mean:.3f}")
     click.echo(f"total {one * 1e3:.1f} ms against {many * 1e3:.1f} ms, ratio {many / one:.3f}")
-
-
-def _line(name: str, one: float, many: float) -> str:
-    return f"{name:>5} {one * 1e3:7.1f} ms {many * 1e3:7.1f} ms {many / one:6.2f}"
+    return comparison
