@@ -9,8 +9,9 @@ Leaves to others: turning DuckDB's exceptions into these (`storage/duck.py`), pr
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Literal
+
+from .lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,12 +11,12 @@ from __future__ import annotations
 import datetime
 import decimal
 from collections.abc import Sequence
-from dataclasses import dataclass
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from .catalog.triggers import triggers_of
 from .errors import ProgrammingError
+from .lazy import dataclass
 from .session import Session
 from .sql.lexer import Kind, significant
 from .sql.target import name_of_target

@@ -10,7 +10,6 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -27,6 +26,7 @@ from .errors import DataError
 from .gateway.instance import open_instance
 from .groups.commits import PREFIX, decider_of
 from .groups.steps import HOME
+from .lazy import dataclass
 from .running.opening import open_gateway
 from .running.resharding.runner import Runners
 from .session import Session

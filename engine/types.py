@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
+
+from .lazy import dataclass
 
 Parameters = Sequence[Any] | Mapping[str, Any] | None
 """Values for `?`, `$1` (a sequence) or `$name` (a mapping) in a statement."""

@@ -5,9 +5,8 @@ A module of its own, since who reads them may need nothing else of a server.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

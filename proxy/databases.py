@@ -16,7 +16,6 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
@@ -26,6 +25,7 @@ from duckraft.engine.admin import console
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.databases import MAIN, Permit
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.running.reading.lookups import Lookups
 from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.lazy import dataclass
 
 FREE_FAILURES_OF_USER = 3
 """So often one address may fail for one user without waiting."""

@@ -17,11 +17,11 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.running.reading.lookups import Answered, Lookups
 from duckraft.engine.sql.classify import StatementKind
 

@@ -14,12 +14,13 @@ import signal
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.dialect import Dialect
 
 from .limits import Limits

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, Row
 
 from .formats.cells import cut, display_width, pad, show_controls

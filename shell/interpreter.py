@@ -12,11 +12,11 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError, Error, QueryCanceledError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.split import split_script
 from duckraft.engine.storage.text_files.small import read_script
 from duckraft.engine.types import Column, Row

@@ -11,8 +11,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, Lexeme, read_lexemes
 
 _PLAIN = re.compile(

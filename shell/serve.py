@@ -8,13 +8,13 @@ Leaves to others: serving (`duckraft.proxy.serving`).
 from __future__ import annotations
 
 import sys
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.dialect import Dialect
 
 from . import exit_codes

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, Lexeme, scan
 from duckraft.engine.types import quote_identifier, quote_string
 

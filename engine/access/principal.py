@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Protocol
 
+from ..lazy import dataclass
 from .rights import Right, TableRight
 from .roles import Access, Object
 

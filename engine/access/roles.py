@@ -9,10 +9,11 @@ statement needs (`running/permitting/permission.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from datetime import datetime
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .rights import Right, TableRight
 from .verifiers import Verifier
 

@@ -18,11 +18,11 @@ Promises: an error names no password. Leaves to others: whether the roles and ta
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from ..sql.lexer import Kind
 from ..sql.words import Words
 from .rights import Right, TableRight

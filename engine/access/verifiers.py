@@ -14,7 +14,9 @@ import secrets
 import stringprep
 import unicodedata
 from base64 import b64decode, b64encode
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from ..lazy import dataclass
 
 ITERATIONS = 4096
 """How often a guess must be hashed; what PostgreSQL and its clients expect."""

@@ -7,13 +7,14 @@ Promises: a password is not in any statement that this sends: its verifier is. L
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 from typing import Any
 
 from ..access.rights import Right, TableRight
 from ..access.verifiers import Verifier
 from ..gateway.gateway import Gateway
+from ..lazy import dataclass
 from ..results.result import Result
 from ..system_tables.lists import LISTS
 from ..types import Parameters, quote_identifier, quote_string

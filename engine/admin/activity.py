@@ -6,12 +6,12 @@ Promises: what is told is what the system tables of the same names show. Nothing
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass
 from datetime import datetime
 
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..gateway.gateway import Gateway
 from ..gateway.sessions import Member
+from ..lazy import dataclass
 from ..system_tables.lists import LISTS
 from ..threads import start_thread
 from ..transactions.transaction import State

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime
 from math import ceil
 
@@ -20,6 +20,7 @@ from ..alerts.states import AlertEvent
 from ..coordination.cluster_settings import webhook_url
 from ..errors import ProgrammingError
 from ..gateway.gateway import Gateway
+from ..lazy import dataclass
 from ..results.result import Result
 from ..system_tables.lists import LISTS
 from ..types import Parameters

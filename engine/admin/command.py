@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ..access.rights import Right
 from ..errors import Notice
+from ..lazy import dataclass
 from ..results.result import Result
 from ..types import Column, Parameters, Row
 from .grammar import Arguments, Grammar

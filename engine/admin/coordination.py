@@ -9,7 +9,7 @@ from __future__ import annotations
 import itertools
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
@@ -18,6 +18,7 @@ from ..coordination.cluster_settings import setting_named
 from ..coordination.store import TTL_MAX_S, Store
 from ..errors import LockTimeoutError, NotSupportedError, ProgrammingError, StoreUnavailableError
 from ..gateway.gateway import Gateway
+from ..lazy import dataclass
 from ..results.result import Result
 from ..sql.lexer import Kind, significant
 from ..storage import interruption

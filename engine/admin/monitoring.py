@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
 from ..gateway.server import Listener, Pool
+from ..lazy import dataclass
 from ..monitoring.slow_queries import SlowQuery
 from ..system_tables.lists import LISTS
 from ..system_tables.statements import statement_row

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from ..lazy import dataclass
 from ..types import Parameters
 from .hosts import Open, execute_alone
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ..coordination.groups import node_of_member
 from ..errors import Error, InternalError, OperationalError
 from ..gateway.asking_groups import answers_of
 from ..gateway.checksums import TablePart
+from ..lazy import dataclass
 from ..storage.checksum import Checksum
 from ..types import Row, quote_identifier
 

@@ -7,12 +7,12 @@ Leaves to others: making tables (`running/defining`), strategies (`sharding`).
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from ..catalog.model import GroupedTable, Table
 from ..errors import ProgrammingError
 from ..gateway.gateway import Gateway
+from ..lazy import dataclass
 from ..results.result import Result
 from ..sharding.values import name_list
 from ..sql.lexer import significant

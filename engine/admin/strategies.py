@@ -6,9 +6,9 @@ Leaves to others: what the clauses mean (`catalog/definition.py`), what they may
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
+from ..lazy import dataclass
 from ..sharding.values import name_list, sql_literal
 
 Key = str | Sequence[str]

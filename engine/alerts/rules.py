@@ -7,8 +7,10 @@ Leaves to others: those that every database has (`builtin.py`), whether a condit
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
+
+from ..lazy import dataclass
 
 
 class Level(StrEnum):

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 
+from ..lazy import dataclass
 from .rules import Level
 from .states import AlertEvent, AlertState, Happening, State
 

@@ -10,9 +10,9 @@ Leaves to others: looking (`watch.py`), keeping and telling (`board.py`, `notifi
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 
+from ..lazy import dataclass
 from .rules import AlertRule, Level
 
 VALUE = "{value}"

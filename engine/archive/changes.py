@@ -11,10 +11,10 @@ import tempfile
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 
 from ..errors import LogDamagedError
+from ..lazy import dataclass
 from ..storage import interruption, operations
 from ..storage.directory import file_error
 from ..storage.operations import Operation

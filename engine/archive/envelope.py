@@ -11,13 +11,14 @@ from __future__ import annotations
 import hmac
 import os
 import struct
-from dataclasses import dataclass, field
+from dataclasses import field
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 from zlib import crc32
 
 from ..errors import NotSupportedError, OperationalError
+from ..lazy import dataclass
 from .packing import damaged, too_new
 
 if TYPE_CHECKING:

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from enum import IntEnum
 
 from ..errors import LogDamagedError
+from ..lazy import dataclass
 
 FORMAT = 1
 

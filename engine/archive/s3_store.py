@@ -13,12 +13,12 @@ import re
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from importlib.util import find_spec
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from ..errors import DataError, NotSupportedError, OperationalError
+from ..lazy import dataclass
 from .directory_store import MARK
 
 CONNECT_TIMEOUT_S = 5.0

@@ -17,10 +17,11 @@ import re
 import secrets
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 
 from ..errors import LogDamagedError, OperationalError
+from ..lazy import dataclass
 from .objects import Objects
 
 log = logging.getLogger("duckraft.archive")

@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 from typing import Any, cast
@@ -28,6 +28,7 @@ from ..errors import Error, InterfaceError, NotSupportedError, OperationalError,
 from ..forking import stays_here
 from ..gateway.gateway import Gateway
 from ..gateway.merged_logs import MergedLogs
+from ..lazy import dataclass
 from ..replication.journal import not_primary
 from ..replication.shard_log import ClusterLog
 from ..storage import interruption

@@ -10,7 +10,7 @@ groups (`restore.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from ..archive.objects import Objects
@@ -19,6 +19,7 @@ from ..catalog.store import CatalogStore
 from ..coordination.outline import GROUPS_NAME, HOME_NAME, OUTLINE_NAME, GroupOutline, Outline, group_in
 from ..errors import DataError, Error
 from ..gateway.groups import groups_used
+from ..lazy import dataclass
 from ..storage.directory import replace_file
 from .outlines import archived_groups, group_location, outlines_from
 from .restoring import LATEST, Restored, Target, choose, new_directory, restore

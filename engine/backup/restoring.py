@@ -11,7 +11,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from ..archive.changes import Change, Changes, Commit
@@ -20,6 +20,7 @@ from ..archive.timeline import BaseBackup, Segment, Timeline, shown, timelines
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..errors import DataError, OperationalError
+from ..lazy import dataclass
 from ..storage.directory import SHARDS_NAME, file_error, sync_directory
 from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from .relay import IDLE_S

@@ -10,13 +10,13 @@ import shutil
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from ..archive.timeline import BaseBackup, Timeline
 from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
+from ..lazy import dataclass
 from ..running.opening import open_gateway
 from ..storage import duck, interruption
 from ..storage.directory import file_error

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import StrEnum
 
+from ..lazy import dataclass
 from ..types import quote_identifier
 
 _WORD = re.compile(r"[A-Za-z_]+[0-9]\w*", re.ASCII)

@@ -7,9 +7,9 @@ told where all ask for one key, or for the newest ones: these would all be on on
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from itertools import groupby
 
+from ..lazy import dataclass
 from .state import Key
 
 _KEYS_LEAST = 8

@@ -9,8 +9,8 @@ Leaves to others: where to cut (`keys.py`), waiting until a load has lasted (`pa
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from .advice import Advice, Kind, load_text, named, size_text
 from .keys import best_cut, ruling_key
 from .shares import spare_groups

@@ -6,7 +6,7 @@ Leaves to others: measuring (`measuring/survey.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from ..lazy import dataclass
 
 HOME = ""
 """In the place of a group, for a shard that all nodes have."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from ..lazy import dataclass
 
 _DAY_S = 86_400.0
 

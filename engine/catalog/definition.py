@@ -8,11 +8,11 @@ Leaves to others: making the table (`running/defining/tables.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
 from itertools import chain, count, islice
 from typing import Any
 
 from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from ..sharding import (
     ConsistentHashStrategy,
     DirectoryStrategy,

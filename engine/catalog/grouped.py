@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from ..lazy import dataclass
 from ..sharding import SpreadStrategy
 from .model import REFERENCE_SHARD, Catalog, GroupedTable, Table
 

@@ -9,13 +9,14 @@ who may change it when (`database.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from ..access.roles import NEW_SEQUENCES, NEW_TABLES, RELATION, Access, Object
 from ..alerts.rules import AlertRules
 from ..errors import InternalError
+from ..lazy import dataclass
 from ..types import Column, quote_identifier, quote_string
 from .archiving import ArchiveSettings
 from .resharding import Resharding

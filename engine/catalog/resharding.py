@@ -7,9 +7,11 @@ Leaves to others: the rules (`resharding`), carrying them out (`running/reshardi
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
+
+from ..lazy import dataclass
 
 if TYPE_CHECKING:
     from .model import Table

@@ -7,11 +7,12 @@ Leaves to others: making and dropping them (`running/defining/triggers.py`), fir
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import lru_cache
 
 from ..access.roles import RELATION, Object
 from ..errors import InternalError
+from ..lazy import dataclass
 from ..sql.triggers import TriggerParts, parse_trigger
 from ..types import quote_identifier
 from .model import Catalog, Definition

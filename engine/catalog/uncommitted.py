@@ -8,8 +8,10 @@ Leaves to others: keeping it up, and going the way back (`running/defining/trans
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
+
+from ..lazy import dataclass
 
 if TYPE_CHECKING:
     from .model import Catalog, Definition, Sequence, Table

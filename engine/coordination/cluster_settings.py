@@ -11,12 +11,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 from functools import lru_cache
 from urllib.parse import urlsplit
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from ..sql.durations import milliseconds, shown
 
 

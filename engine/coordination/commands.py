@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from ..errors import InternalError
+from ..lazy import dataclass
 from .store import (
     Aspect,
     Compare,

@@ -11,9 +11,9 @@ Leaves to others: which settings there are, and what they may be.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 
 from ..errors import SerializationError
+from ..lazy import dataclass
 from .mirror import Mirror
 from .store import (
     TIMEOUT_S,

@@ -17,11 +17,12 @@ import ssl
 import threading
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 from urllib.parse import urlsplit
 
 from ..errors import InterfaceError, ProgrammingError, StoreUnavailableError
+from ..lazy import dataclass
 from .etcd_answers import Code, RefusedError, Stream, parsed, refusal_in
 
 CONNECT_S = 1.0

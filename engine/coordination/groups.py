@@ -11,10 +11,11 @@ from __future__ import annotations
 import json
 import secrets
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import count
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .forming import new_groups
 from .mirror import Mirror
 from .store import (

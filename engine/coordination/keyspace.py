@@ -15,10 +15,11 @@ import json
 from bisect import bisect_left, insort
 from collections import deque
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeVar
 
 from ..errors import CompactedError, InternalError
+from ..lazy import dataclass
 from .commands import (
     Action,
     Commit,

@@ -17,8 +17,10 @@ Leaves to others: measuring, and deleting the keys of leases that are over (`key
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
+
+from ..lazy import dataclass
 
 _TICKS = 5
 """So many come within the time of a lease: it runs from the next one on."""

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from dataclasses import dataclass
 from urllib.parse import quote, unquote
 
 from ..errors import Error
+from ..lazy import dataclass
 from .store import Aspect, Compare, KeyValue, Put, Relation, Store, Transaction, absent
 
 PREFIX = b"locks/"

@@ -12,10 +12,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum
 
 from ..errors import OperationalError, ProgrammingError
+from ..lazy import dataclass
 from .kept_lease import KeptLease
 from .mirror import Mirror
 from .store import (

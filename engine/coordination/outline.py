@@ -12,10 +12,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, field
 from pathlib import Path
 
 from ..errors import LogDamagedError
+from ..lazy import dataclass
 from ..storage.directory import file_error
 
 FORMAT = 1

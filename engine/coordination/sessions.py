@@ -13,9 +13,10 @@ Leaves to others: doing them (`keyspace.py`), opening another session when one i
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
+from ..lazy import dataclass
 from .commands import Refused, Retry, encode_result, text, untext
 
 SESSIONS_MAX = 1024

@@ -25,10 +25,10 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import Enum
 
 from ..errors import LeaseExpiredError, ProgrammingError
+from ..lazy import dataclass
 
 TIMEOUT_S = 5.0
 """How long a call may take if it is not said."""

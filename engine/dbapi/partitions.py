@@ -14,7 +14,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -24,6 +23,7 @@ import pyarrow as pa
 
 from ..database import Database
 from ..errors import InterfaceError, OperationalError, QueryCanceledError
+from ..lazy import dataclass
 from ..results.opening import always
 from ..sql.partitions import Verb, statement_of
 from ..storage.row_files import RowFiles

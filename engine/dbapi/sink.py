@@ -14,7 +14,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Collection, Iterable
 from contextlib import closing
-from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, get_args
@@ -23,6 +22,7 @@ import pyarrow as pa
 
 from ..database import Database
 from ..errors import DataError, InterfaceError, OperationalError, ProgrammingError
+from ..lazy import dataclass
 from ..sql.partitions import Verb, statement_of
 from ..storage.row_files import RowFiles
 from .partitions import close_named

@@ -18,11 +18,12 @@ import threading
 import time
 from collections import deque
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
 from ..errors import Error, InterfaceError, OperationalError, ProgrammingError, QueryCanceledError
+from ..lazy import dataclass
 from ..results.result import Result
 from ..sql.lexer import significant
 from ..sql.names import name_at

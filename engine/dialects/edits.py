@@ -6,8 +6,8 @@ Leaves to others: which changes (`additions`, `postgresql`).
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from ..sql.lexer import Kind, Lexeme
 
 

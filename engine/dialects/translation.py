@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import lru_cache
 
 from ..errors import Error
+from ..lazy import dataclass
 from ..sql.dialect import Dialect
 from . import postgresql
 from .edits import Edit, in_order

@@ -6,10 +6,10 @@ Leaves to others: keeping them (`catalog/archiving.py`), the statements that cha
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
 
 from ..catalog.archiving import ArchiveSettings
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from ..sql.durations import shown
 
 _LONGEST_S = 100 * 365 * 86_400

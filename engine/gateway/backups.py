@@ -7,11 +7,11 @@ Leaves to others: doing it (`backup`), the commands and who may give them (`admi
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
 
 from ..errors import Notice
+from ..lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

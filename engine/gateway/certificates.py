@@ -5,8 +5,9 @@ Leaves to others: reading them (`proxy/tls.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from datetime import datetime
+
+from ..lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

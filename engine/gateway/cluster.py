@@ -10,9 +10,9 @@ admin commands say of it (`admin`).
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from ..lazy import dataclass
 from .consistency import Consistency
 
 if TYPE_CHECKING:

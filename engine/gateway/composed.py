@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 
 from ..errors import Error
+from ..lazy import dataclass
 from ..sql.parameters import parameters_in, position_before_numbering
 from ..storage import duck
 from ..types import Parameters

@@ -11,10 +11,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from urllib.parse import quote
 
 from ..catalog.model import Catalog, Definition
+from ..lazy import dataclass
 from ..sql.bodies import Body, bodies
 from ..sql.names import folded
 from ..storage import duck

@@ -8,9 +8,9 @@ Leaves to others: running the groups (`duckraft.proxy.node`), what is sent there
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from ..lazy import dataclass
 from .cluster import PrimarySession
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Any
 
+from ..lazy import dataclass
 from ..sql.duckdb_tree import name_in, parts_of
 from ..sql.names import folded
 from ..storage import duck

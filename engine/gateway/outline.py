@@ -10,12 +10,13 @@ from __future__ import annotations
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from ..catalog.model import Table
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error, NotSupportedError
+from ..lazy import dataclass
 from ..shards.definitions import constraints_of, linked_tables
 from ..shards.names import shard_table
 from ..shards.states import STATE, has_states

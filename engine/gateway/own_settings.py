@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 
 from ..catalog.archiving import ArchiveSettings
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from ..sql.dialect import Dialect
 from ..sql.durations import milliseconds, shown
 from ..sql.isolation import Isolation, isolation_level

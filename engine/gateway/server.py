@@ -7,8 +7,9 @@ Leaves to others: the server itself (`proxy`), the commands that speak to it (`a
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Protocol
+
+from ..lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Protocol
 
 from ..errors import QueryCanceledError
+from ..lazy import dataclass
 from ..planner.costs import Step
 from ..sql.dialect import Dialect
 from ..transactions.transaction import State, Transaction

@@ -11,8 +11,9 @@ Leaves to others: asking (`running/grouped/connections/asking.py`; in simulation
 from __future__ import annotations
 
 from collections.abc import Generator
-from dataclasses import dataclass
 from typing import Any, TypeVar
+
+from ..lazy import dataclass
 
 Answered = TypeVar("Answered")
 

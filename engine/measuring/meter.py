@@ -12,11 +12,11 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ..balancing.trends import History
 from ..errors import Error
+from ..lazy import dataclass
 from ..storage.value_codec import read_value, write_value
 from .uses import Use, Uses
 

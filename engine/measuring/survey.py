@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..balancing.state import HOME, Group, Limits, Node, Shard, State, Table
@@ -20,6 +20,7 @@ from ..catalog.colocation import colocated
 from ..coordination.cluster_settings import replicas_of, size_bytes, with_defaults
 from ..errors import Error
 from ..gateway.asking_groups import ask_groups
+from ..lazy import dataclass
 from ..shards.definitions import linked_tables, row_counts
 from ..types import quote_identifier
 from .loads import loaded_shards

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import islice, product
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
 from ..errors import Error
+from ..lazy import dataclass
 from ..monitoring.samples import Sample
 from ..planner.analysis import TableRef, analyse
 from ..planner.comparison import Comparison, Constant, Operator, constant_of

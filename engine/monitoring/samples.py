@@ -11,12 +11,13 @@ import math
 import random
 from collections import deque
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import date, time, timedelta
 from decimal import Decimal
 from itertools import islice
 from uuid import UUID
 
+from ..lazy import dataclass
 from ..types import Parameters
 from .shapes import LONGEST_TEXT
 

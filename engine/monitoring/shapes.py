@@ -7,9 +7,9 @@ microseconds. Statements that differ in how long a list of values is are one sha
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from hashlib import blake2b
 
+from ..lazy import dataclass
 from ..sql.classify import classify
 from ..sql.fingerprint import lately
 from ..sql.lexer import Kind, scan

@@ -15,13 +15,14 @@ import queue
 import threading
 from collections import deque
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from reprlib import Repr
 
 from ..access.masking import MASK, is_plain
 from ..errors import OperationalError
+from ..lazy import dataclass
 from ..planner.costs import Costs
 from ..planner.tier import Tier
 from ..sql.fingerprint import lately

@@ -8,12 +8,12 @@ Promises: a statement sees the definitions that are in force when it begins. Saf
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from weakref import WeakKeyDictionary
 
 from ..errors import ProgrammingError
 from ..gateway.column_sequences import column_sequences
 from ..gateway.gateway import Gateway
+from ..lazy import dataclass
 from ..sql.full_names import with_full_names
 from ..storage import duck
 from ..types import quote_string

@@ -9,10 +9,10 @@ Leaves to others: what is in the relations (`contents.py`, `information.py`).
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from ..lazy import dataclass
 from ..types import quote_identifier
 from .types import CATALOG_CHAR
 

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import lru_cache
 
+from ..lazy import dataclass
 from ..sql.declared_types import DECIMALS, DIGITS
 from ..types import Column, quote_string
 

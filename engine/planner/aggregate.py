@@ -5,10 +5,9 @@ Leaves to others: how an aggregate is merged from parts (`mergeable.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from sqlglot import exp
 
+from ..lazy import dataclass
 from .analysis import TableRef
 from .binder import Binder
 from .block import Block, function_name

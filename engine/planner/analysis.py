@@ -9,11 +9,12 @@ Leaves to others: which shards each reference needs (`route.py`).
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
+from ..lazy import dataclass
 from ..sql.lexer import significant
 from .parsing import DIALECT, parse
 

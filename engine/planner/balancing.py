@@ -9,9 +9,9 @@ all (`spreading.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 
 from ..coordination.cluster_settings import Balancer
+from ..lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Protocol
 
 from ..catalog.model import Table
+from ..lazy import dataclass
 from ..types import Column
 
 

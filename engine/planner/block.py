@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from sqlglot import exp
 
+from ..lazy import dataclass
 from .analysis import REF, Analysis, TableRef
 from .binder import Binder
 from .colocation import aligned

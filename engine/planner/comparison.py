@@ -8,13 +8,13 @@ Leaves to others: which conditions of a statement count (`conditions.py`), which
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from decimal import Decimal
 from enum import StrEnum
 from typing import Any
 
 from sqlglot import exp
 
+from ..lazy import dataclass
 from ..sharding import CANNOT_TELL, Interval, OneOf, Predicate, coerce
 from ..sql.fingerprint import literal_value
 from ..types import Parameters

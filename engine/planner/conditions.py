@@ -9,12 +9,12 @@ Leaves to others: single comparisons (`comparison.py`), shards (`route.py`), co-
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from itertools import takewhile
 
 from sqlglot import exp
 
 from ..catalog.model import Table
+from ..lazy import dataclass
 from ..types import INTEGER_TYPES
 from .analysis import Analysis, TableRef, conjuncts, resolve, source_count
 from .comparison import Comparison, Operator, comparison_of

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
+
+from ..lazy import dataclass
 
 Periods = dict[tuple[str, int | None], tuple[float, float]]
 """When parts of a statement were worked on, from the first time to the last, in seconds since 1970: by the name of a

@@ -9,10 +9,10 @@ from __future__ import annotations
 import html
 import json
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from itertools import count
 from typing import Any
 
+from ..lazy import dataclass
 from .explain import Values
 
 

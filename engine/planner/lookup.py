@@ -7,13 +7,13 @@ Leaves to others: running them (`running/reading/lookups.py`), who may read the 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
 from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
+from ..lazy import dataclass
 from ..types import Column
 from .analysis import TableRef, analyse
 from .conditions import collect

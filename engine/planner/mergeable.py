@@ -13,11 +13,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
 import sqlglot
 from sqlglot import exp
 
+from ..lazy import dataclass
 from ..types import quote_string
 from .binder import Function
 from .block import function_name

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 from math import ceil
 
 from sqlglot import exp
 
 from ..catalog.model import Table
+from ..lazy import dataclass
 from ..types import Column, quote_identifier
 from .analysis import TableRef
 from .colocation import keys_meet

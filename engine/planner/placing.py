@@ -12,8 +12,8 @@ Leaves to others: what exactly moves (`moving.py`), outer joins (`block.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from ..sharding import KeyColumn
 from ..sharding.hash import HashStrategy
 from ..sharding.keys import find_key_type

@@ -8,10 +8,10 @@ one more relation. How a fragment binds, inlined over attached files or streamed
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 
 from ..catalog.model import REFERENCE_SHARD, Table
+from ..lazy import dataclass
 from ..types import quote_identifier
 from .tier import Tier
 

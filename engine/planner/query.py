@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from ..lazy import dataclass
 from .analysis import Analysis, TableRef
 from .conditions import Conditions
 from .plan import TableRoute

@@ -8,9 +8,9 @@ Leaves to others: collecting conditions (`conditions.py`), what a set of shards 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from ..catalog.model import REFERENCE_SHARD, Table
+from ..lazy import dataclass
 from ..sharding import Predicate
 from ..types import Parameters
 from .analysis import Analysis, TableRef

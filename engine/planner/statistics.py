@@ -7,10 +7,10 @@ row that the query could see.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, Protocol
 
 from ..catalog.model import Table, UniqueKey
+from ..lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,9 +27,9 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from ..errors import invariant
+from ..lazy import dataclass
 from .candidate import Candidate
 from .follower import Follower
 from .leader import Leader

@@ -18,12 +18,13 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Protocol
 
 from ..errors import Error, OperationalError, ProgrammingError, StoreUnavailableError
+from ..lazy import dataclass
 from ..threads import start_thread
 from .codec import decode_message, encode_message
 from .core import Raft, Ready

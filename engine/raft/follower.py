@@ -6,9 +6,10 @@ Leaves to others: terms, and votes for others (`core.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from ..errors import LogDamagedError, invariant
+from ..lazy import dataclass
 from .membership import Membership
 from .messages import (
     Append,

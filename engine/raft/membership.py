@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
 from enum import IntEnum, auto
+
+from ..lazy import dataclass
 
 MEMBERS_MAX = 1024
 

@@ -7,9 +7,9 @@ Leaves to others: what they mean (`core.py` and the roles), their bytes (`codec.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum
 
+from ..lazy import dataclass
 from .membership import Change, Membership
 
 

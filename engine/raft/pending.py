@@ -9,9 +9,9 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable
 from concurrent.futures import Future
-from dataclasses import dataclass
 
 from ..errors import StoreUnavailableError
+from ..lazy import dataclass
 
 
 @dataclass(slots=True)

@@ -10,9 +10,10 @@ Leaves to others: the messages themselves (`leader.py`).
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import Enum, auto
 
+from ..lazy import dataclass
 from .messages import Snapshot
 from .state import Settings
 

@@ -8,7 +8,8 @@ No clock is trusted: a lease would need bounds on how clocks and pauses differ, 
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
+
+from ..lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

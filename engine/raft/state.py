@@ -6,10 +6,11 @@ Leaves to others: what each role does (`follower.py`, `candidate.py`, `leader.py
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import Enum, auto
 from typing import Protocol
 
+from ..lazy import dataclass
 from .log import Log
 from .messages import Entry, EntryKind, Message, Snapshot
 

@@ -8,9 +8,9 @@ Leaves to others: the quorum, which every commit needs that is not asynchronous 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
 
 from ..coordination.cluster_settings import SETTINGS, ReplicationMode, replication
+from ..lazy import dataclass
 
 
 @dataclass(slots=True)

@@ -19,10 +19,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from enum import IntEnum
 
 from ..errors import LogDamagedError
+from ..lazy import dataclass
 
 PART_BYTES = 1 << 19
 """Longer records are cut into parts, so that no entry keeps others waiting for long."""

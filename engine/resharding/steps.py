@@ -13,8 +13,9 @@ Leaves to others: asking (`running/resharding/mover.py`; in simulations, `tests/
 from __future__ import annotations
 
 from collections.abc import Generator, Hashable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, TypeVar
+
+from ..lazy import dataclass
 
 Answered = TypeVar("Answered")
 

@@ -7,9 +7,9 @@ Leaves to others: that the session has run nothing in between, and the second ru
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from ..lazy import dataclass
 from ..running.changing.unsteady import unsteady_call
 from ..sql.lexer import significant
 from ..sql.names import folded

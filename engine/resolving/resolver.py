@@ -8,12 +8,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ..dialects.edits import Edit, edited
 from ..dialects.translation import Translation, translation_of
 from ..errors import Error
 from ..gateway.home import HOME
+from ..lazy import dataclass
 from ..running.configuring import kept
 from ..running.context import Context
 from ..sql.classify import StatementKind, classify

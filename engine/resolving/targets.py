@@ -5,8 +5,9 @@ Leaves to others: the rest of the statement (`sql/references.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
+from ..lazy import dataclass
 from ..sql.lexer import Kind, Lexeme
 from ..sql.references import Reference, Sort, in_string, reference_at
 from ..sql.target import start_of_target

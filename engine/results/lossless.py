@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from ..types import Column
 from .opening import Always
 

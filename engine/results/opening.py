@@ -9,10 +9,11 @@ Leaves to others: on which connection, and as of which moment (`running/reading/
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import Error, NotSupportedError
+from ..lazy import dataclass
 from ..sql.sequences import draws
 from ..storage import duck
 from ..storage.returning import Texts

@@ -14,11 +14,11 @@ import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from dataclasses import dataclass
 from typing import Any
 
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..gateway import closed_files
+from ..lazy import dataclass
 from ..sql.advisory import parse_advisory
 from ..sql.classify import StatementKind
 from ..sql.explain import parse_explain

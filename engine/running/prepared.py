@@ -7,12 +7,13 @@ the arguments of EXECUTE apart and works them out.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import date
 from typing import Any
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway.composed import Composed, at_position, execute
+from ..lazy import dataclass
 from ..results.result import Result
 from ..sql.classify import StatementKind
 from ..sql.fingerprint import number_parameters

@@ -7,10 +7,10 @@ No two shards differ by more than one slot. The table is a pure function of the 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import ClassVar
 
+from ..lazy import dataclass
 from .hash import HashStrategy
 
 SLOT_BITS = 12

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from ..errors import NoShardError, NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from .hash import MAX_SHARDS, check_shard_count, key_to_json
 from .key_types import KeyType
 from .keys import types_of

@@ -7,10 +7,11 @@ rows; where that matters, see `consistent.py`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, ClassVar
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .key_types import KeyType
 from .keys import types_of
 from .restriction import possible_keys, restrict_key

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
 
+from ..lazy import dataclass
 from .strategy import KeyColumn, Predicates, Value
 
 

@@ -8,10 +8,11 @@ Leaves to others: which shards that makes (the strategies).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import product
 from typing import Any
 
+from ..lazy import dataclass
 from .key_types import CANNOT_TELL, KeyType
 from .strategy import Interval, KeyColumn, OneOf, Predicate, Predicates
 

@@ -8,10 +8,10 @@ rows deals out slices of its batches (`running/changing/scatter.py`).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from ..errors import NotSupportedError
+from ..lazy import dataclass
 from .hash import MAX_SHARDS, check_shard_count
 from .strategy import KeyColumn, Predicates, Value
 

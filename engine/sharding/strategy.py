@@ -14,8 +14,9 @@ Leaves to others: parsing predicates out of SQL (`planner/route.py`), where shar
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, Protocol
+
+from ..lazy import dataclass
 
 Value = Any
 """A key value as DuckDB's Python client returns it: None, bool, int, float, Decimal, str, bytes, date, time,

@@ -8,10 +8,10 @@ Leaves to others: what users see of it (`gateway/user_catalog.py`), changing it 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from ..catalog.model import Catalog, Table
+from ..lazy import dataclass
 from ..sql.constraints import indexed_columns
 from ..storage import duck, shard
 from ..transactions.writer import ShardWriter

@@ -7,10 +7,10 @@ Leaves to others: the values of the arguments, and what the calls do (`running/l
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import Enum
 
 from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from ..types import Column
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .reader import Piece, Reader

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from itertools import pairwise
 
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 
 

@@ -8,9 +8,9 @@ operators, nor do lists.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, significant
 
 MAX_OPERATORS = 500

@@ -9,9 +9,10 @@ Leaves to others: whether DuckDB would take the statement, what the names in it 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 
+from ..lazy import dataclass
 from .lexer import Kind, significant
 from .names import name_at
 from .reader import Piece, Reader, assignments

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import StrEnum
 
+from ..lazy import dataclass
 from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .locking import may_lock_rows

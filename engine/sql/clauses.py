@@ -15,9 +15,8 @@ Leaves to others: what the clauses mean for a table of these columns (`catalog/d
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .on_commit import cut_on_commit

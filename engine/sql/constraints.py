@@ -7,9 +7,9 @@ Leaves to others: all other constraints, which DuckDB reads; what the names mean
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 
 from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 

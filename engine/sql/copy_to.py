@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from ..lazy import dataclass
 from .lexer import matching_parenthesis, significant
 from .names import name_at
 

@@ -6,9 +6,8 @@ Leaves to others: what they do (`running/databases.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from .lexer import Kind
 from .names import folded
 from .words import Words

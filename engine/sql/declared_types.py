@@ -15,10 +15,10 @@ Leaves to others: keeping them (`catalog/model.py`), telling them (`duckraft.eng
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
 
 from ..errors import DataError, NotSupportedError
+from ..lazy import dataclass
 from ..types import Column
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import folded, name_at

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from datetime import datetime, time
 from typing import Any
 
+from ..lazy import dataclass
 from ..types import Parameters
 from .lexer import Kind, Lexeme, significant
 from .names import name_at

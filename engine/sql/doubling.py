@@ -9,10 +9,11 @@ Leaves to others: views and macros.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import islice
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, significant
 
 MAX_LEXEMES = 100_000

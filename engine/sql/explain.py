@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 
 _TRUE = frozenset({"TRUE", "ON", "1"})

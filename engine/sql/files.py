@@ -6,8 +6,8 @@ Leaves to others: COPY … FROM (`insert.py`), files that a view or a prepared s
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 
 _FUNCTIONS = {

@@ -5,8 +5,7 @@ Promises: the parts are the user's own text. What is not one of the known forms 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .reader import Reader, assignments

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from itertools import islice
+
+from ..lazy import dataclass
 
 _NULL = "[nN][uU][lL][lL]"
 _BLANK = r"[ \t\r\n]*+"

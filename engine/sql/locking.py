@@ -9,10 +9,10 @@ Leaves to others: `pg_advisory_lock()` and its like (`advisory.py`), what the st
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import StrEnum
 
 from ..errors import NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from .durations import milliseconds
 from .lexer import Kind
 from .names import name_at

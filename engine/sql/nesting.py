@@ -13,9 +13,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 
 from ..errors import Error, ProgrammingError
+from ..lazy import dataclass
 from . import chains, doubling
 from .lexer import Kind, Lexeme, significant
 

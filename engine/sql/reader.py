@@ -5,8 +5,7 @@ Promises: a piece is the user's own text with its place in the statement.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, significant
 
 

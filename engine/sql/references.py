@@ -8,9 +8,10 @@ Leaves to others: the first words of a definition, and what the names mean (`res
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import Enum
 
+from ..lazy import dataclass
 from .lexer import Kind, Lexeme, significant
 from .names import folded, name_at
 

@@ -6,9 +6,10 @@ Leaves to others: telling them from other statements (`classify.py`), what they 
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
+from ..lazy import dataclass
 from .clauses import ClauseParser, ShardClause
 from .durations import milliseconds
 from .lexer import Kind

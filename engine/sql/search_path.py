@@ -6,9 +6,9 @@ Leaves to others: whether the schemas are there (`running/configuring/paths.py`)
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from ..types import quote_identifier
 
 MAIN = "main"

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from ..lazy import dataclass
 from ..types import quote_string
 from .classify import BY_NAMES
 from .lexer import significant

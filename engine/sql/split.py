@@ -8,9 +8,9 @@ Leaves to others: whether a statement means anything.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .lexer import Kind, scan
 
 _ONE = re.compile(r"""(?:[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from ..types import Column, Parameters, quote_identifier, quote_string
 from .lexer import Kind, Lexeme
 from .names import name_at

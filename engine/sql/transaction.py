@@ -8,9 +8,10 @@ Leaves to others: what the statements do (`running/transactions.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 from .isolation import LEVELS, Isolation
 from .words import Words
 

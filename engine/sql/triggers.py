@@ -5,8 +5,7 @@ Promises: the body is the user's own text. What is not one of the known forms gi
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from ..lazy import dataclass
 from ..types import quote_identifier
 from .names import name_at
 from .reader import Reader

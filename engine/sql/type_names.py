@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import TypeVar
 
 from ..errors import ProgrammingError
+from ..lazy import dataclass
 
 _TOKEN = re.compile(
     r"""\s*(?:"(?P<quoted>(?:[^"]|"")*)"|'(?P<string>(?:[^']|'')*)'|(?P<other>[^\s"'()\[\],]+|.))"""

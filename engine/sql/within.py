@@ -6,8 +6,8 @@ Leaves to others: whether DuckDB would take the statement.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from ..types import quote_identifier
 from .change import parse_change
 from .lexer import Kind

@@ -14,8 +14,8 @@ Leaves to others: which tables to compare, and on which snapshot.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from ..types import Column, quote_identifier
 from . import duck
 

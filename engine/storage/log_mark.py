@@ -14,10 +14,10 @@ import os
 import struct
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from zlib import crc32
 
+from ..lazy import dataclass
 from .log_segment import Identity
 
 MARK_NAME = "mark"

@@ -11,10 +11,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 
 from ..errors import LogDamagedError
+from ..lazy import dataclass
 from .directory import sync_directory
 from .log_mark import Mark, MarkFile
 from .log_segment import (

@@ -13,13 +13,14 @@ import struct
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 from zlib import crc32
 
 from ..errors import LogDamagedError, invariant
+from ..lazy import dataclass
 from .directory import sync_directory
 
 FORMAT = 1

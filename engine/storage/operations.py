@@ -14,10 +14,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import groupby
 
 from ..errors import LogDamagedError
+from ..lazy import dataclass
 from ..types import Parameters
 from . import duck
 from .rows import Rows, bound

@@ -9,12 +9,12 @@ from __future__ import annotations
 import re
 import secrets
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
 import pyarrow as pa
 
 from ..errors import OperationalError
+from ..lazy import dataclass
 from . import interruption
 from .directory import file_error
 

@@ -14,12 +14,12 @@ import tempfile
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 from uuid import uuid4
 
 from ..errors import LogDamagedError, NotSupportedError, ProgrammingError
+from ..lazy import dataclass
 from ..types import quote_identifier, quote_string
 from . import duck
 

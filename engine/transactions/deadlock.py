@@ -10,9 +10,9 @@ Leaves to others: making the victim raise (`waiting.py`), rolling it back (whoev
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from itertools import pairwise
 
+from ..lazy import dataclass
 from .locks import LockTable, Mode, Request, Resource
 
 

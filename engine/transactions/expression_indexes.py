@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ..errors import Error, OperationalError, invariant
+from ..lazy import dataclass
 from ..sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ..sql.names import object_name
 from ..storage import duck, settings, shard

@@ -10,10 +10,11 @@ Leaves to others: their locks (no two of a group touch the same key), the log, t
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import groupby
 
 from ..errors import Error
+from ..lazy import dataclass
 from ..storage import duck
 from ..storage.operations import Operation
 from ..storage.returning import WantsExact, run_returning

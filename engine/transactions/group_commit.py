@@ -10,11 +10,12 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
+from ..lazy import dataclass
 from ..storage import duck, interruption, settings, shard
 from ..storage.log import EntryKind
 from ..storage.operations import Operation, encode

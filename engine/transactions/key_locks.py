@@ -8,12 +8,12 @@ Leaves to others: who takes which (`gateway/keys/checks.py`).
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from ..catalog.model import Table
 from ..errors import SerializationError
+from ..lazy import dataclass
 from .locks import Mode, Resource
 from .snapshots import Locked
 

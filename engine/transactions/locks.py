@@ -19,11 +19,12 @@ threads by itself.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum
 from functools import reduce
 
 from ..errors import Error, invariant
+from ..lazy import dataclass
 
 Resource = tuple[Hashable, ...]
 

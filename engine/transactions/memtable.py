@@ -14,10 +14,11 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from ..errors import Error, OperationalError
+from ..lazy import dataclass
 from ..storage import duck, interruption, settings, shard
 from ..storage.operations import Operation, apply
 

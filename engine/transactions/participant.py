@@ -18,10 +18,10 @@ as `protocol.py` says; operations, which pass through unread; locks.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from itertools import chain
 
 from ..errors import InternalError, invariant
+from ..lazy import dataclass
 from ..storage.log import Entry, EntryKind
 from . import records
 from .protocol import (

@@ -22,11 +22,12 @@ import threading
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
+from ..lazy import dataclass
 from ..sql.isolation import Isolation
 from ..storage import duck, shard
 from ..storage.operations import Operation

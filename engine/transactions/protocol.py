@@ -56,9 +56,9 @@ with a Finish, or with nothing as long as it is undecided.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
 
+from ..lazy import dataclass
 from ..storage.log import EntryKind
 
 

@@ -16,9 +16,9 @@ Leaves to others: what the operations mean (`storage/operations.py`); checksums 
 from __future__ import annotations
 
 import struct
-from dataclasses import dataclass
 
 from ..errors import LogDamagedError
+from ..lazy import dataclass
 
 _COUNT = struct.Struct("<H")
 _SHARD = struct.Struct("<i")

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Hashable
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from ..errors import OperationalError
+from ..lazy import dataclass
 from ..sql.isolation import Isolation
 
 if TYPE_CHECKING:

@@ -6,7 +6,9 @@ the URL asks for safety holds for every node.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
+
+from duckraft.engine.lazy import dataclass
 
 from .login import log_in_anywhere
 from .session import RemoteSession

@@ -23,11 +23,12 @@ import os
 import re
 import stat
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from pathlib import Path
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from duckraft.engine.errors import DataError, OperationalError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage.text_files.small import read_small
 
 SCHEME = "duckraft://"

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from enum import IntEnum
+
+from duckraft.engine.lazy import dataclass
 
 from .readiness import MOST_LAG_S
 from .snapshot import Record, Snapshot

@@ -6,9 +6,9 @@ Promises: a fixed number of points, whether anybody looks or not, so that whoeve
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.monitoring.figures import Figures
 from duckraft.engine.monitoring.shapes import Shape
 

@@ -9,12 +9,13 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from heapq import nlargest
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.system_tables.lists import LISTS
 
 from .history import History, Point

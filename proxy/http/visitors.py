@@ -14,7 +14,6 @@ import secrets
 import time
 from base64 import b64decode
 from collections import OrderedDict
-from dataclasses import dataclass
 from ipaddress import ip_address
 from threading import Lock
 from typing import TYPE_CHECKING
@@ -24,6 +23,7 @@ from duckraft.engine.access.login import is_loopback
 from duckraft.engine.access.rights import Right
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.lazy import dataclass
 
 from ..log_ins import came_too_early
 

@@ -11,7 +11,7 @@ import logging
 import threading
 from collections import deque
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
 from duckraft.engine.errors import (
@@ -22,6 +22,7 @@ from duckraft.engine.errors import (
     QueryCanceledError,
 )
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.resolving.repeating import moment_of
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import WantsArrow, always, exactly

@@ -12,10 +12,10 @@ import json
 import re
 from base64 import b64encode
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any, NoReturn, TypeAlias
 
 from duckraft.engine.errors import DataError, Error, OperationalError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 
 from .rows import read_described
 

@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.clustered import cluster_of
@@ -22,6 +22,7 @@ from duckraft.engine.coordination.cluster_settings import SETTINGS
 from duckraft.engine.coordination.outline import GroupOutline, Outline
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.gateway import Gateway
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage import interruption
 
 from .carried_time import CLOCK

@@ -12,11 +12,11 @@ import json
 import logging
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Protocol
 
 from duckraft.engine.coordination.membership import Member
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError, StoreUnavailableError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.raft.membership import Change, ChangeKind
 
 from .coordination import Coordination

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
+
+from duckraft.engine.lazy import dataclass
 
 from ..serving import ClientOptions
 from .links.identity import NodeTls

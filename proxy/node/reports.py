@@ -11,7 +11,9 @@ import logging
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import field, fields
+
+from duckraft.engine.lazy import dataclass
 
 from .high_water import Mark, Marks, marks_of
 from .links.links import Links

@@ -12,10 +12,10 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from contextlib import nullcontext
-from dataclasses import dataclass
 from typing import Any
 
 from duckraft.engine.errors import Error, InternalError, NotSupportedError, OperationalError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog.filling import refresh
 from duckraft.engine.pg_catalog.types import as_in_catalog
 from duckraft.engine.results.result import Result

@@ -11,11 +11,12 @@ Leaves to others: finding what is written to which column (`written.py`).
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
 from duckraft.engine.errors import DataError, Error
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of
 from duckraft.engine.types import Column, quote_string
 

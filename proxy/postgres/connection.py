@@ -11,12 +11,13 @@ import os
 import re
 from collections.abc import Generator, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.admin import console
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog.activity import process
 from duckraft.engine.running.reading.lookups import Asked
 

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from datetime import date, datetime, time
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
 from duckraft.engine.catalog.model import Table
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.running.changing.columns import insertable_columns
 from duckraft.engine.session import Session
 from duckraft.engine.sql.insert import parse_insert

@@ -8,10 +8,10 @@ Leaves to others: finding the rows (`duckraft.engine.running.reading.lookups`), 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from duckraft.engine.errors import Error, SerializationError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.planner.lookup import Lookup
 from duckraft.engine.running.reading.lookups import Key
 from duckraft.engine.session import Session

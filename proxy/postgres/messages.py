@@ -7,10 +7,10 @@ Leaves to others: their bytes (`reader.py`), which may come when (`states.py`), 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 
 Kind: TypeAlias = Literal["S", "P"]
 """What `Describe` and `Close` name: a prepared statement or a portal."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.admin import console
@@ -16,6 +16,7 @@ from duckraft.engine.dialects.additions import goes_by_values, is_about_catalog,
 from duckraft.engine.dialects.additions.moments import ZONED
 from duckraft.engine.dialects.additions.untyped import types_of_texts
 from duckraft.engine.errors import NotSupportedError, OperationalError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog.types import (
     BPCHAR,
     TEXT,

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, TypeAlias
 
 from sqlglot import exp
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.planner.parsing import parse
 from duckraft.engine.sql.names import folded
 

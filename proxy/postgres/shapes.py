@@ -7,10 +7,10 @@ Leaves to others: where columns come from (`origins.py`), the bytes of values (`
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.dialects.additions.forms import NO_COLUMN
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column
 
 from . import writer

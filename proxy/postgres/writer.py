@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Literal
 
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError, Violated
+from duckraft.engine.lazy import dataclass
 
 ACCEPTED = b"S"
 """The answer to `SslRequest` before TLS begins. `GssRequest` is always refused."""

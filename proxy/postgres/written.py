@@ -12,13 +12,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from decimal import Decimal
 from typing import Any
 
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.dialects.edits import Edit, edited
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.running.describing import parameter_count
 from duckraft.engine.session import Session
 from duckraft.engine.sql.change import parse_change

@@ -13,12 +13,12 @@ import asyncio
 import threading
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.databases import MAIN
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.lazy import dataclass
 
 from ..connection import Connection, ConnectionLost
 from ..log_ins import came_too_early

@@ -12,11 +12,12 @@ import logging
 import secrets
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from typing import Any, TypeVar
 
 from duckraft.engine.errors import Error, InternalError, OperationalError
+from duckraft.engine.lazy import dataclass
 
 from . import wire
 from .attachment import Attachment, Purpose

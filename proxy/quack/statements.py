@@ -12,9 +12,9 @@ Leaves to others: what the clauses mean, and what is wrong with them (`duckraft.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, matching_parenthesis, significant
 from duckraft.engine.sql.names import name_at
 from duckraft.engine.sql.words import Words

@@ -13,12 +13,12 @@ import tempfile
 import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 
 import pyarrow as pa
 
 from duckraft.engine.errors import OperationalError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import matching_parenthesis, significant
 from duckraft.engine.storage.directory import file_error
 

@@ -12,9 +12,10 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.session import Session
 from duckraft.engine.sql.collations import collations_in
 from duckraft.engine.types import quote_identifier

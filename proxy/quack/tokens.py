@@ -5,7 +5,9 @@ Leaves to others: whether it is right (`attachment.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from duckraft.engine.lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

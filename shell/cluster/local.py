@@ -20,11 +20,11 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from duckraft.engine.errors import OperationalError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage.directory import file_error
 from duckraft.proxy.address import Address
 from duckraft.proxy.node.directory import is_of_member, make_directory, was_removed

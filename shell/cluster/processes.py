@@ -11,11 +11,11 @@ import os
 import signal
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
 from duckraft.engine.errors import NotSupportedError
+from duckraft.engine.lazy import dataclass
 
 _LOOK_S = 0.02
 _STATE, _STARTED = 0, 19

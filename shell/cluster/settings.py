@@ -8,12 +8,12 @@ Leaves to others: reading the file, and what follows from the values (`configura
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.dialect import Dialect
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?", re.ASCII)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from enum import Enum, StrEnum
 from typing import TYPE_CHECKING, TypeAlias
+
+from duckraft.engine.lazy import dataclass
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter

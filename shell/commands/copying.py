@@ -7,12 +7,12 @@ import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, Lexeme, significant
 from duckraft.engine.types import Column, quote_identifier, quote_string
 

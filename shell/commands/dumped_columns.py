@@ -8,11 +8,11 @@ Leaves to others: the statements (`dumping.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.gateway.connections import unions
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage.file_types import has_type, with_texts
 from duckraft.engine.types import quote_identifier, quote_string
 

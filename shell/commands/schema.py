@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import quote_string
 
 from .command import Command, Group, Names, Reading, always

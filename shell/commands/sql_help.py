@@ -5,7 +5,7 @@ The grammars have what people use, not all that DuckDB takes.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from duckraft.engine.lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,8 @@ Leaves to others: tables that fit a terminal (`fitted.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column
 
 from .batch import Batch, Texts, every

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import chain
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column
 
 from .aligned import DRAWN

@@ -8,9 +8,10 @@ Leaves to others: where the text goes (`output.py`), how one value looks (`value
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeAlias
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, quote_identifier
 
 from .batch import Batch

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from functools import lru_cache
+
+from duckraft.engine.lazy import dataclass
 
 _LIST_SUFFIX = re.compile(r"\[\d*\]$")
 _NESTED = re.compile(r"(STRUCT|MAP|TUPLE)\((.*)\)$", re.DOTALL)

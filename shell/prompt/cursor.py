@@ -6,9 +6,9 @@ Promises: any text will do. Leaves to others: what the names mean (`scope.py`), 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, Lexeme, scan
 
 

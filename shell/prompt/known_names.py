@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, Row, quote_identifier
 
 from .matching import CALL, COLUMN, Offer

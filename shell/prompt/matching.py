@@ -9,7 +9,9 @@ from __future__ import annotations
 import heapq
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from duckraft.engine.lazy import dataclass
 
 MOST = 100
 """So many are offered: more than anybody reads, few enough to draw at once."""

@@ -7,8 +7,9 @@ Leaves to others: which tables and columns there are (`known_names.py`), what is
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, Lexeme
 from duckraft.engine.types import Column
 

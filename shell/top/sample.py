@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Row
 
 _NODES = """

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import quote_string
 
 from .flights import FlightFiles

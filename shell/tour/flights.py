@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import shutil
 import zipfile
-from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
+
+from duckraft.engine.lazy import dataclass
 
 TABLES = ("airlines", "airports", "planes", "weather", "flights")
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, Row
 
 from ..running import run_cancellable

@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...archive.changes import Change, Changes
 from ...archive.objects import Objects
@@ -27,6 +27,7 @@ from ...errors import Error, InternalError, LogDamagedError, OperationalError, Q
 from ...forking import stays_here
 from ...gateway.gateway import Gateway
 from ...gateway.standby import StandbyStatus
+from ...lazy import dataclass
 from ...running.defining.recovery import settle_definitions, settle_tables
 from ...running.defining.transactional.undoing import CatalogUndo
 from ...storage import interruption

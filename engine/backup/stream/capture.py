@@ -10,12 +10,13 @@ Leaves to others: which tables, and when their shards tell the truth about them 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import groupby
 
 from ...archive.changes import Commit
 from ...catalog.model import Table
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...running.changing.columns import insertable_columns
 from ...shards.definitions import unique_keys
 from ...shards.names import table_on, use_shard

@@ -11,7 +11,6 @@ import time
 import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
 from functools import partial
 
 from ...archive.changes import Changes
@@ -20,6 +19,7 @@ from ...catalog.model import Table
 from ...catalog.uncommitted import Key
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...sql.subscribe import written
 from ...storage import duck, interruption
 from ..replaying import Replayed

@@ -12,13 +12,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 
 from ...archive.changes import CatalogChange, Change, Changes, Commit
 from ...archive.timeline import BaseBackup
 from ...catalog.model import REFERENCE_SHARD, Catalog, Table
 from ...catalog.uncommitted import Key, closed_tables
+from ...lazy import dataclass
 from ...shards.definitions import last_committed
 from ...sql.lexer import significant
 from ...storage import duck, interruption

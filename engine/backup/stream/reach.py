@@ -8,8 +8,8 @@ Leaves to others: running any of it (`capture.py`).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from ...lazy import dataclass
 from ...sql.change import Match, parse_change
 from ...sql.insert import InsertParts, parse_insert
 from ...sql.lexer import significant

@@ -7,7 +7,6 @@ Roles and their members are always those of now.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from ...access.rights import TableRight
 from ...access.roles import RELATION
@@ -16,6 +15,7 @@ from ...catalog.uncommitted import Key
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.sessions import Client
+from ...lazy import dataclass
 from ...running.permitting.refusals import denied_on
 
 

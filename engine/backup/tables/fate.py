@@ -7,7 +7,7 @@ gets by a restore what was taken from him. Roles are known by their identities, 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
 from ...access.rights import TableRight
@@ -17,6 +17,7 @@ from ...archive.timeline import Timeline
 from ...catalog.model import Catalog
 from ...catalog.store import decode
 from ...gateway.sequence_blocks import BLOCK
+from ...lazy import dataclass
 from ..browsing import changes_in
 from ..restoring import Restored
 from .former import FormerSequence, FormerTable, Name

@@ -6,13 +6,14 @@ Leaves to others: which names are free, and running the statements (`bringing_ba
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...catalog.model import Catalog, KeyKind, Sequence, Table, UniqueKey
 from ...catalog.triggers import Trigger, triggers_of
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.outline import Definition, foreign_keys
+from ...lazy import dataclass
 from ...running.defining.blueprints import Blueprint, blueprint_of
 from ...running.defining.sequences import drawn_by
 from ...shards.definitions import Constraint, constraints_of, default_name

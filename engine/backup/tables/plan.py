@@ -8,13 +8,13 @@ and no triggers: a copy to look at must not stand in the way of changes to other
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from itertools import chain, count
 
 from ...access.roles import RELATION, Object
 from ...catalog.triggers import TRIGGER
 from ...errors import Notice, ProgrammingError
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...shards.definitions import owners_of_index
 from ...types import quote_identifier
 from .fate import Fate, Rights

@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from ...lazy import dataclass
 from ...sql.lexer import Kind, significant
 from ...storage.client_types import DuckDBPyType
 from ...types import quote_identifier

@@ -9,9 +9,10 @@ Leaves to others: what the columns are, which only the database knows (`relation
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import pairwise
 
+from ...lazy import dataclass
 from ...sql.lexer import Kind, significant
 from ...sql.names import folded
 from ...types import quote_identifier

@@ -9,9 +9,9 @@ from __future__ import annotations
 import copy
 import itertools
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
+from ...lazy import dataclass
 from ...sql.names import folded
 from ...types import quote_identifier, quote_string
 from ..exceptions import InvalidInputException

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
+from ...lazy import dataclass
 from ...pg_catalog.contents import HOME
 from ...running.context import Context
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant

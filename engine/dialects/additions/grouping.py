@@ -10,9 +10,9 @@ table, or its key, the text stays, and DuckDB judges it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 
 from ...catalog.model import Table
+from ...lazy import dataclass
 from ...sql.lexer import Kind
 from ...sql.names import folded, name_at
 from ...sql.reader import Reader

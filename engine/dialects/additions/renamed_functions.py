@@ -13,9 +13,9 @@ Leaves to others: functions about the catalog (`pg_catalog/functions.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 
 from ...errors import NotSupportedError
+from ...lazy import dataclass
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis
 from ...types import quote_string
 from ..edits import Edit, commas, folded_at, text_at

@@ -20,10 +20,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Generator, Iterator
-from dataclasses import dataclass
 
 from ...access.builtin import SEQUENCE_FUNCTIONS
 from ...gateway.databases import MAIN
+from ...lazy import dataclass
 from ...pg_catalog.contents import HOME
 from ...pg_catalog.functions import INFORMATION_MACROS, MACROS, OF_HOME, RELATION_CHECKS, TABLE_MACROS
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations

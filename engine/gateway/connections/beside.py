@@ -10,9 +10,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 
 from ...errors import Error
+from ...lazy import dataclass
 from ...shards.definitions import defaults_and_generated
 from ...storage import duck, interruption
 from ...types import quote_identifier

@@ -13,11 +13,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, InternalError
+from ...lazy import dataclass
 from ...storage import interruption
 from ...storage.operations import Operation
 from ...threads import start_thread

@@ -10,9 +10,10 @@ that is no such insert (`running/dispatch.py`).
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING
 
+from ...lazy import dataclass
 from ...sql.isolation import Isolation
 from ...storage import duck
 from ...storage.operations import Operation

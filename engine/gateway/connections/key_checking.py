@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
 from ...errors import InternalError
+from ...lazy import dataclass
 from ...transactions.key_locks import Locking
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ Leaves to others: doing that (`transactions.py`).
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from ...errors import ProgrammingError
+from ...lazy import dataclass
 from .key_checking import CheckingState
 
 

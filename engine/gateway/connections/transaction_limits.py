@@ -12,9 +12,9 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 
 from ...errors import Error, QueryCanceledError
+from ...lazy import dataclass
 from ...storage.interruption import Running, watchdog
 from ...transactions.transaction import Transaction
 from .transactions import SessionTransactions

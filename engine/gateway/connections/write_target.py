@@ -6,10 +6,10 @@ Leaves to others: finding it (`running/changing/targets.py`).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from ...catalog.model import Table
+from ...lazy import dataclass
 from ..keys.kept import RowChange, TableKeys
 
 Key = tuple[Any, ...]

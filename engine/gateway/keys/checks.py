@@ -12,9 +12,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...errors import IntegrityError, Violated
+from ...lazy import dataclass
 from ...storage import duck
 from ...transactions import key_locks
 from .filters import Filters, Loaded, hashed

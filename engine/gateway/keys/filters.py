@@ -14,10 +14,11 @@ import hashlib
 import threading
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.model import Table, UniqueKey
+from ...lazy import dataclass
 from ...shards.definitions import row_counts
 from ...shards.names import shard_table
 from ...transactions.key_locks import locked_values

@@ -8,7 +8,7 @@ Leaves to others: finding rows (`finder.py`), judging them (`checks.py`).
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import date
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -16,6 +16,7 @@ from uuid import UUID
 
 from ...catalog.model import ForeignKey, Table, UniqueKey
 from ...errors import ProgrammingError
+from ...lazy import dataclass
 from ...sharding import CANNOT_TELL
 from ...sharding.keys import coerce
 from ...shards.definitions import defaults_and_generated

@@ -11,13 +11,14 @@ Leaves to others: bringing the rows to the shards (`staged_change.py`), MERGE's 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from ...catalog.model import Table
 from ...errors import NoShardError, Notice, NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed, check, execute, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...results.result import Result
 from ...sharding import SpreadStrategy
 from ...sql.change import Action, ChangeParts, takes_all_columns, unqualified

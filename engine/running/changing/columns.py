@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 
 from ...catalog.model import Table
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...shards.definitions import generated_columns
 from ...shards.names import shard_table
 from ...shards.states import has_states

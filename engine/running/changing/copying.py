@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
 from ...gateway.composed import Composed, at_position, check, numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...results.result import Result, columns_of
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import CopyParts, parse_copy

@@ -10,12 +10,12 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Sequence
-from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING
 
 from ...catalog.model import Table
 from ...gateway.connections.write_target import PinnedKey
+from ...lazy import dataclass
 from ...types import Parameters
 from .columns import row_count
 

@@ -9,7 +9,7 @@ Leaves to others: `insert.py`, `copying.py`; the changes computed at the gateway
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from sqlglot import exp
@@ -21,6 +21,7 @@ from ...gateway.composed import Composed, check, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.recording import CHANGE, work
+from ...lazy import dataclass
 from ...planner.analysis import Analysis, TableRef, analyse
 from ...planner.colocation import aligned
 from ...planner.comparison import Constant, constant_of

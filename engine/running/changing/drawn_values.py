@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 
 from ...errors import Error
+from ...lazy import dataclass
 from ...sql.classify import StatementKind
 from ...sql.insert import InsertParts, parse_insert
 from ...sql.lexer import Kind

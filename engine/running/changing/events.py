@@ -6,12 +6,12 @@ Leaves to others: firing them (`firing.py`).
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 
 from ...catalog.model import Table
 from ...catalog.triggers import Trigger, triggers_of
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...sql.change import parse_change
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters

@@ -10,11 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...catalog.triggers import Trigger
 from ...errors import Error, Notice, NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed, at_position, check
+from ...lazy import dataclass
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
 from ...sql.classify import StatementKind

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from ...catalog.model import Table
 from ...gateway.collations import Collations
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...shards.definitions import keys_of
 from ...types import Column, quote_identifier
 

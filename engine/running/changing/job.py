@@ -6,11 +6,11 @@ Leaves to others: moving the rows (`load.py` as a stream of Arrow batches, `stag
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError
+from ...lazy import dataclass
 from ...sharding.values import sql_literal
 from ...shards.names import shard_table
 from ...sql.lexer import Kind, significant

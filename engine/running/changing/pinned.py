@@ -10,13 +10,14 @@ Leaves to others: which statements can be pinned at all (`insert.py`, `dml.py`),
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import product
 from typing import Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError
 from ...gateway.connections.write_target import Key, PinnedKey
+from ...lazy import dataclass
 from ...planner.comparison import Comparison, Constant, Operator, is_comparable
 from ...sharding import CANNOT_TELL
 from ...sharding.key_types import KeyType

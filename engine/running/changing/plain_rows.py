@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache, partial
@@ -20,6 +19,7 @@ from ...catalog.model import Table
 from ...errors import NoShardError
 from ...gateway.connections.write_target import PinnedKey
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...sharding import CANNOT_TELL
 from ...sharding.key_types import KeyType
 from ...sharding.keys import types_of

@@ -7,10 +7,10 @@ Leaves to others: which row belongs where.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from ...errors import invariant
+from ...lazy import dataclass
 
 if TYPE_CHECKING:
     import numpy as np

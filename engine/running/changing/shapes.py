@@ -11,13 +11,14 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import lru_cache, partial
 
 from ...catalog.model import Table
 from ...gateway.connections.write_target import PinnedKey
 from ...gateway.gateway import Gateway
 from ...gateway.keys.kept import KeptKeys, TableKeys
+from ...lazy import dataclass
 from ...planner.comparison import Constant
 from ...sql.classify import StatementKind, begins_as_write
 from ...sql.determinism import is_replayable, may_be_zoned, mentions_time_zone, without_instants

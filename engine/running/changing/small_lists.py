@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
 from ...gateway.connections.write_target import PinnedKey, WriteTarget
 from ...gateway.recording import recording
+from ...lazy import dataclass
 from ...results.result import Result
 from ...sql.fingerprint import lately, literal_value
 from ...storage.operations import Operation

@@ -13,7 +13,6 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass
 from typing import TypeAlias
 
 from ...catalog.model import Table
@@ -21,6 +20,7 @@ from ...errors import invariant
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.recording import CHANGE, work
+from ...lazy import dataclass
 from ...planner.row_numbers import number_sql
 from ...results.result import Result
 from ...shards.names import shard_table

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
 
 from ...errors import DataError, Notice
 from ...gateway.gateway import Gateway
 from ...gateway.user_catalog import KEPT, SEARCHED
+from ...lazy import dataclass
 from ...sql.search_path import SearchPath, names_in_path
 from ...storage import duck
 from ...types import quote_string

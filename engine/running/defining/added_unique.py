@@ -10,10 +10,10 @@ Leaves to others: running it between what drops the other indexes and what makes
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from ...catalog.model import Table
 from ...gateway.composed import Composed
+from ...lazy import dataclass
 from ...shards.names import shard_table
 from ...sql.constraints import UniqueClause, is_of_table, unique_in
 from ...sql.lexer import Lexeme

@@ -11,7 +11,7 @@ Leaves to others: what a key means (`kept_keys.py`, `unique_keys.py`), the rest 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...catalog.model import Catalog, ForeignKey, KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
@@ -21,6 +21,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.keys.checks import check_link, check_unique
 from ...gateway.keys.finder import Finder
 from ...gateway.keys.kept import columns_in, link_of, unique_of
+from ...lazy import dataclass
 from ...shards.definitions import constraint_called, constraints_of, defaults_and_generated, keys_of
 from ...shards.names import shard_table
 from ...sql.constraints import (

@@ -5,11 +5,12 @@ Promises: keys, constraints, defaults, collations, indexes and comments are as D
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.codec import table_from_json, table_to_json
 from ...errors import InternalError
+from ...lazy import dataclass
 from ...shards.definitions import comments_of, indexes_of, text_of
 from ...shards.shapes import shape_on
 from ...sql.collations import collations_in

@@ -7,11 +7,12 @@ Leaves to others: running and recording it (`shard_changes.py`).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...shards.names import shard_table
 from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at

@@ -14,12 +14,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import Error
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
+from ...lazy import dataclass
 from ...shards.definitions import Constraint, comments_of, constraint_called, text_of
 from ...sql.constraints import columns_at, is_of_table, items_of
 from ...sql.lexer import Lexeme, significant

@@ -9,13 +9,14 @@ Leaves to others: how far a sequence has come (`gateway/sequence_blocks.py`).
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ...catalog.model import Sequence
 from ...errors import DataError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
+from ...lazy import dataclass
 from ...sql.lexer import Kind
 from ...sql.words import Words
 from ...storage import duck

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
 
@@ -27,6 +27,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.names import REPLACEMENT, full_type_names
+from ...lazy import dataclass
 from ...results.result import Result
 from ...sharding import Strategy
 from ...shards.definitions import is_on

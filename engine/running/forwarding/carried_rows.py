@@ -11,11 +11,11 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
 from ...errors import Error, NotSupportedError
+from ...lazy import dataclass
 from ...results.result import Result
 from ...sql.lexer import significant
 from ...sql.names import folded

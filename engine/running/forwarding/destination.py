@@ -8,11 +8,11 @@ Leaves to others: running it (`forwarding.py`), what reads wait for (`read_consi
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING
 
 from ...catalog.model import Catalog
+from ...lazy import dataclass
 from ...sql.advisory import parse_advisory
 from ...sql.classify import StatementKind
 from ...sql.explain import parse_explain

@@ -8,11 +8,11 @@ Leaves to others: running the parts (`forwarding.py`), bringing rows to the prim
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ...access.roles import RELATION
 from ...errors import ProgrammingError
+from ...lazy import dataclass
 from ...sql.classify import StatementKind
 from ...sql.clauses import parse_create_table
 from ...sql.fingerprint import number_parameters

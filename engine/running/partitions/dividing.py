@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ...catalog.grouped import groups_for, planned_over
 from ...errors import Error, Notice, ProgrammingError
 from ...gateway.access_control import EMBEDDED
+from ...lazy import dataclass
 from ...planner.shardwise import shardwise
 from ...results.opening import always
 from ...results.result import Result

@@ -11,12 +11,13 @@ import logging
 import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import Error, QueryCanceledError
 from ...groups.steps import HOME
+from ...lazy import dataclass
 from ...sql.partitions import Verb, statement_of
 from ...storage import interruption
 from ...types import Parameters

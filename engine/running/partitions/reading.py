@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import json
 from contextlib import ExitStack, closing
-from dataclasses import astuple, dataclass, replace
+from dataclasses import astuple, replace
 from typing import TYPE_CHECKING
 
 from ...errors import NotSupportedError
+from ...lazy import dataclass
 from ...results.arrow import ArrowRows
 from ...results.opening import exactly
 from ...results.result import Result

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
 from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING
@@ -19,6 +18,7 @@ import pyarrow as pa
 from ...errors import ProgrammingError
 from ...gateway.access_control import EMBEDDED
 from ...gateway.home import HOME
+from ...lazy import dataclass
 from ...results.opening import Opening, exactly
 from ...results.result import Result
 from ...sql.lexer import significant

@@ -8,10 +8,11 @@ Leaves to others: what the names mean, and who may use them (`judging.py`).
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from ...errors import ProgrammingError
+from ...lazy import dataclass
 from ...sql.change import Action, ChangeParts
 from ...sql.duckdb_tree import name_in, parts_of
 from ...sql.names import folded

@@ -6,10 +6,10 @@ and with any change of a setting.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from ...gateway.connections.transport import can_be_carried, leaving
+from ...lazy import dataclass
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...types import Column, Parameters

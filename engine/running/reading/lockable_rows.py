@@ -9,13 +9,13 @@ Leaves to others: the clause itself (`sql/locking.py`), running the query and lo
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError, NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...sharding import CANNOT_TELL
 from ...sharding.keys import types_of
 from ...sql.fingerprint import number_parameters

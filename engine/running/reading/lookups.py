@@ -14,13 +14,13 @@ import os
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 from uuid import UUID
 
 from ...errors import Error
 from ...gateway.connections.parsed import ParsedTexts
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...planner.lookup import Lookup
 from ...results.result import columns_of
 from ...shards.names import table_on

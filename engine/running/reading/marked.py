@@ -16,11 +16,12 @@ import threading
 import time
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import closing, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import Error, InternalError, OperationalError
+from ...lazy import dataclass
 from ...shards.looking import look
 from ...shards.names import use_shard
 from ...storage import duck, interruption

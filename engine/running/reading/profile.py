@@ -12,9 +12,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
+from ...lazy import dataclass
 from ...planner.costs import Cost, Costs
 from ...planner.plan import Fragment, Plan, TableSlot
 from ...shards.names import shard_table

@@ -10,10 +10,11 @@ Leaves to others: which queries can do this, and how a row's key is found (`runn
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from ...gateway.composed import in_statement, numbered_from
+from ...lazy import dataclass
 from ...results.result import Result
 from ...sql.isolation import Isolation
 from ...sql.locking import parse_row_locks

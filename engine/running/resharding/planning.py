@@ -11,11 +11,12 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from graphlib import TopologicalSorter
 
 from ...catalog.resharding import Kept, Layout, Progress
 from ...groups.steps import HOME
+from ...lazy import dataclass
 from ...resharding.steps import Move
 from ...sharding import HashStrategy, ReferenceStrategy, SpreadStrategy, Strategy
 from ..defining.blueprints import Blueprint

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
 from functools import partial
 from pathlib import Path
 
 from ...errors import Error, Notice
+from ...lazy import dataclass
 from ...types import INTEGER_TYPES, Column, Row
 from .grid import Grid, take_grid, take_json_grid
 from .sample import Sample

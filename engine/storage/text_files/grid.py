@@ -7,9 +7,9 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Any
 
+from ...lazy import dataclass
 from .sample import Sample
 
 _DELIMITERS = ",;\t|"

@@ -8,10 +8,11 @@ from __future__ import annotations
 import gzip
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass
 from glob import glob, has_magic
 from pathlib import Path
 from stat import S_ISREG
+
+from ...lazy import dataclass
 
 HEAD_BYTES = 1 << 16
 _BLOCK_BYTES = 1 << 13

@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
+
+from duckraft.engine.lazy import dataclass
 
 from ..history import STEP_S, Point
 from ..html import Html, element, join

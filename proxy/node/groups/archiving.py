@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.admin.clustered import cluster_of
@@ -21,6 +21,7 @@ from duckraft.engine.backup.companions import Companions
 from duckraft.engine.catalog.archiving import ArchiveSettings
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.gateway import Gateway
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.replication.journal import not_primary
 from duckraft.engine.storage import interruption
 

@@ -12,7 +12,7 @@ import json
 import logging
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 
 from duckraft.engine.admin.clustered import cluster_of
 from duckraft.engine.coordination.forming import laid_out
@@ -21,6 +21,7 @@ from duckraft.engine.coordination.membership import MemberState
 from duckraft.engine.coordination.store import Delete, Store, Transaction
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 
 OPEN_S = 3600.0
 _KEY = b"restored/groups"

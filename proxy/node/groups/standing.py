@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.replication.replica import Replica
 
 from ..duties import Duties

@@ -13,12 +13,12 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 
 from duckraft.engine.coordination.cluster_settings import ALL_NODES, replicas_of
 from duckraft.engine.coordination.groups import GroupRecords, member_name, node_of_member
 from duckraft.engine.coordination.membership import Member, MemberState
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..repeating import Repeating

@@ -12,9 +12,9 @@ import errno
 import os
 import socket
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.lazy import dataclass
 
 from ...server import Address
 from .encryption import Encryption, tls_failed

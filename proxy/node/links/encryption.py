@@ -12,10 +12,10 @@ import asyncio
 import hashlib
 import socket
 import ssl
-from dataclasses import dataclass
 from typing import cast
 
 from duckraft.engine.errors import OperationalError, invariant
+from duckraft.engine.lazy import dataclass
 
 from ...tls import server_context
 from .identity import NodeTls

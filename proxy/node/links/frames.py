@@ -11,10 +11,10 @@ from __future__ import annotations
 import struct
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import IntEnum
 
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.lazy import dataclass
 
 from .packing import Packer, unpack
 

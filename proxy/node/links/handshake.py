@@ -18,11 +18,11 @@ import hashlib
 import hmac
 import json
 import secrets
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.version import __version__
 
 from .frames import violation

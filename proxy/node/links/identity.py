@@ -5,10 +5,11 @@ Leaves to others: the proof itself (`handshake.py`), who belongs to the cluster 
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
 from duckraft.engine.errors import OperationalError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 
 SECRET_BYTES_MIN = 16
 JOINING = 0

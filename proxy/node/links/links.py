@@ -24,7 +24,7 @@ import time
 from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import partial
 from typing import Any, TypeVar
 from weakref import WeakSet
@@ -32,6 +32,7 @@ from weakref import WeakSet
 import uvloop
 
 from duckraft.engine.errors import OperationalError, invariant
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.threads import start_thread
 
 from ...server import Address

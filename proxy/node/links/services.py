@@ -8,9 +8,9 @@ from __future__ import annotations
 import logging
 import socket
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 
 from ...workers import Workers
 from . import requests

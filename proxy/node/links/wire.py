@@ -17,10 +17,10 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 
 from duckraft.engine.errors import Error
+from duckraft.engine.lazy import dataclass
 
 from .frames import MESSAGE_BYTES_MAX, Assembler, FrameReader, Header, Kind, frame, message_frames, violation
 from .packing import Packer

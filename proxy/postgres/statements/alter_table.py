@@ -13,13 +13,14 @@ identity (`identity_actions.py`).
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions.tables import table_named
 from duckraft.engine.dialects.edits import Edit, in_order
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.gateway.composed import Composed, in_statement
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.declared_types import types_of_postgresql, written_types

@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import DataError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog.types import BYTEA, VARBIT
 from duckraft.engine.types import Column
 

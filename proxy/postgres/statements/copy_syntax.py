@@ -7,10 +7,11 @@ Leaves to others: COPY with a file, which is the engine's.
 from __future__ import annotations
 
 import codecs
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, matching_parenthesis
 from duckraft.engine.sql.words import Words
 from duckraft.engine.storage.text_files.encoding import codec_of

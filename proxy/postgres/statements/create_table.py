@@ -9,11 +9,11 @@ Leaves to others: what the types are (`duckraft.engine.sql.declared_types`), cas
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions.tables import table_named
 from duckraft.engine.gateway.composed import Composed, in_statement
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.declared_types import types_of_postgresql

@@ -10,11 +10,11 @@ Only forward: a row that was given out is not kept, and a FETCH that would go ba
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.results.opening import Always, WantsArrow
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, NotSupportedError, QueryCanceledError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.reader import Reader

@@ -8,13 +8,13 @@ Leaves to others: the transaction around it (`alter_table.py`), options of seque
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from duckraft.engine.catalog.model import Sequence
 from duckraft.engine.dialects.additions.tables import table_named
 from duckraft.engine.errors import Notice, ProgrammingError
 from duckraft.engine.gateway.column_sequences import column_sequences
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.names import folded
 from duckraft.engine.sql.reader import Reader
 from duckraft.engine.types import quote_identifier

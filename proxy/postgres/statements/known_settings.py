@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 
 VERSION = "15.0"
 """The version of PostgreSQL whose protocol and dialect clients may count on."""

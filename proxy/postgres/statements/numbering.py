@@ -8,12 +8,13 @@ GENERATED ALWAYS (`duckraft.engine.dialects.additions.identities`).
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import count
 from typing import TYPE_CHECKING
 
 from duckraft.engine.catalog.model import Sequence, Table
 from duckraft.engine.dialects.additions.tables import sequence_named, table_named
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Lexeme, matching_parenthesis
 from duckraft.engine.sql.names import name_at
 from duckraft.engine.types import quote_identifier

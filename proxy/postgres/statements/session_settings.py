@@ -10,12 +10,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from duckraft.engine.access.builtin import LOCAL_SETTINGS
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.gateway.own_settings import OWN
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage import duck
 from duckraft.engine.types import quote_string
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.lexer import Kind, Lexeme
 from duckraft.engine.sql.reader import Reader

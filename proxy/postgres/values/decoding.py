@@ -14,7 +14,6 @@ import re
 import struct
 import uuid
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import partial
@@ -22,6 +21,7 @@ from typing import Any, TypeVar
 
 from duckraft.engine.dialects.additions import bytea
 from duckraft.engine.errors import DataError, NotSupportedError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog import types
 from duckraft.engine.pg_catalog.types import by_oid
 from duckraft.engine.storage.duck import typed_value

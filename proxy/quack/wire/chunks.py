@@ -8,12 +8,12 @@ Leaves to others: the vectors (`writing.py`, `reading.py`); whether the types ar
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from dataclasses import field as attribute
 
 import pyarrow as pa
 
 from duckraft.engine.errors import invariant
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Row
 
 from .arriving import arrow_schema

@@ -6,8 +6,9 @@ Leaves to others: which message has which (`layouts.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Any
+
+from duckraft.engine.lazy import dataclass
 
 from .chunks import Chunk, ChunkReader, ReadChunk
 from .messages import Kind, Message

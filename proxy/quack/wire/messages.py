@@ -6,8 +6,9 @@ A field that a version does not have keeps its default there. Leaves to others: 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import IntEnum
+
+from duckraft.engine.lazy import dataclass
 
 from .chunks import BareChunks, Chunk, ReadChunk
 from .types import LogicalType

@@ -7,10 +7,11 @@ Leaves to others: their bytes (`type_bytes.py`), and those of their values (`wri
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import IntEnum
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
+from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.type_names import Type, parse_type
 from duckraft.engine.types import quote_identifier, quote_string
 

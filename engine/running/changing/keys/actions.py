@@ -8,11 +8,11 @@ Leaves to others: the locks that keep new such rows away, which the caller holds
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
 
 from ....gateway.connections.write_target import WriteTarget
 from ....gateway.keys.finder import Finder, asking, shards_of
 from ....gateway.keys.kept import FEW, Link, Value, shard_key_of
+from ....lazy import dataclass
 from ....sql.statement import Statement
 from ....types import Parameters, quote_identifier
 from ..pinned import MOST_KEYS

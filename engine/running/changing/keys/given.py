@@ -7,13 +7,13 @@ Promises: what is not certain is told as None.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from sqlglot import exp
 
 from ....catalog.model import Table
 from ....gateway.gateway import Gateway
 from ....gateway.keys.kept import Key, Value
+from ....lazy import dataclass
 from ....planner.analysis import analyse
 from ....planner.comparison import Constant, constant_of
 from ....sql.insert import InsertParts

@@ -7,12 +7,12 @@ Leaves to others: the shape (`shapes.py`), the row itself (`small_writes.py`).
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 
 from ....gateway.connections.write_target import WriteTarget
 from ....gateway.keys.checks import LinkCheck, UniqueCheck
 from ....gateway.keys.finder import Finder
 from ....gateway.keys.kept import Link, TableKeys, Unique
+from ....lazy import dataclass
 from ....planner.comparison import Constant
 from ....types import Parameters
 from ...context import Context

@@ -13,11 +13,11 @@ from __future__ import annotations
 import uuid
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
 
 from ....catalog.grouped import planned_over
 from ....errors import Error, NotSupportedError
 from ....gateway.connections.transport import arrived
+from ....lazy import dataclass
 from ....planner.analysis import analyse
 from ....results.result import Result
 from ....results.row_source import BATCH_ROWS

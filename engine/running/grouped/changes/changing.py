@@ -10,12 +10,12 @@ rows.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from functools import partial
 
 from ....catalog.grouped import groups_for, planned_over
 from ....catalog.model import GroupedTable
 from ....errors import NotSupportedError
+from ....lazy import dataclass
 from ....planner.analysis import analyse
 from ....planner.colocation import aligned
 from ....planner.conditions import collect

@@ -13,13 +13,13 @@ import contextvars
 import itertools
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ....catalog.model import GroupedTable
 from ....errors import Error, QueryCanceledError
 from ....gateway.connections.transport import arrived, leaving
+from ....lazy import dataclass
 from ....results.opening import exactly
 from ....sharding import SpreadStrategy
 from ....sql.parameters import parameters_in

@@ -8,11 +8,11 @@ Leaves to others: dealing the rows out (`loading.py`), what a group does with th
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 
 from ....catalog.model import GroupedTable
 from ....errors import NotSupportedError
 from ....gateway.connections.transport import arrived, leaving
+from ....lazy import dataclass
 from ....results.result import Result
 from ....sql.change import Action, ChangeParts, Clause, Match, Star, parse_change, relation_name
 from ....sql.fingerprint import number_parameters

@@ -7,13 +7,13 @@ Leaves to others: how a plan is made (`planner`), running it (`reading.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ....catalog.grouped import groups_for, planned_over
 from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
 from ....errors import NotSupportedError
+from ....lazy import dataclass
 from ....planner.moving import Moving
 from ....planner.planner import plan_query
 from ....planner.tier import Tier

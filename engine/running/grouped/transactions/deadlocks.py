@@ -11,12 +11,13 @@ import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from ....errors import Error, QueryCanceledError
 from ....groups.steps import HOME
+from ....lazy import dataclass
 from ...forwarding.at_primary import label
 from ..connections.sessions import groups_of, sessions_of
 

@@ -15,7 +15,7 @@ import threading
 import time
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from ....catalog.codec import table_from_json
@@ -23,6 +23,7 @@ from ....catalog.resharding import Shadow, TableKey
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
 from ....gateway.access_control import EMBEDDED
 from ....gateway.processor_room import ProcessorRoom
+from ....lazy import dataclass
 from ....resharding.steps import Scope
 from ....results.result import Result
 from ....shards.names import shard_table

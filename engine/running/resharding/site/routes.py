@@ -11,11 +11,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from ....catalog.codec import table_from_json, table_to_json
 from ....errors import NoShardError, OperationalError
+from ....lazy import dataclass
 from ....types import Column, quote_identifier
 from . import keys
 
