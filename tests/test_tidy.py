@@ -190,8 +190,16 @@ def duckdb_outside_storage(file: File) -> Iterator[str]:
     """DuckDB's client is used in one place, where its exceptions are turned into ours."""
     if file.package in PACKAGES and not file.path.startswith("engine/storage/"):
         for line, level, module in file.outline.imports:
-            if level == 0 and module.split(".")[0] == "duckdb":
+            if level == 0 and module.split(".")[0] in ("duckdb", "_duckdb"):
                 yield f"{file.path}:{line}: imports duckdb; engine/storage is the way to it"
+
+
+def needs_whole_client(file: File) -> Iterator[str]:
+    """A connection takes Arrow and makes relations once the package `duckdb` is loaded, as it always is in tests."""
+    is_loaded = file.path.startswith("engine/dbapi/") or "\nimport duckdb\n" in file.text
+    if not is_loaded:
+        methods = r"register|sql|append|(query_)?appender|from_\w+|to_arrow_\w+"
+        yield from file.lines_with(rf"(connection|connections\.gateway|cursor|instance)\.({methods})\(")
 
 
 def reads_a_statement_again(file: File) -> Iterator[str]:
@@ -295,6 +303,7 @@ def headings(text: str) -> set[str]:
 RULES: list[tuple[Rule, list[File]]] = [
     (bad_imports, PYTHON),
     (duckdb_outside_storage, SOURCES),
+    (needs_whole_client, SOURCES),
     (reads_a_statement_again, SOURCES),
     (missing_docstring, PYTHON),
     (too_long, PYTHON),
@@ -325,6 +334,7 @@ def test_no_file_breaks_the_rule(rule: Rule, files: list[File]) -> None:
         (bad_imports, "engine/a.py", "def f():\n    from duckraft.engine.errors import Error"),
         (duckdb_outside_storage, "engine/planner/a.py", "import duckdb"),
         (duckdb_outside_storage, "shell/a.py", "from duckdb import connect"),
+        (needs_whole_client, "engine/a.py", "connection.register('rows', reader)"),
         (reads_a_statement_again, "engine/running/a.py", "kind = classify(sql).kind"),
         (missing_docstring, "engine/a.py", "x = 1"),
         (too_long, "engine/a.py", "x = 1\n" * (LINES_MAX + 1)),

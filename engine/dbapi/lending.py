@@ -208,7 +208,7 @@ def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None
     with converter() as connection:
         # A view of strings takes the bytes of all others along on its way.
         duck.execute(connection, "SET SESSION produce_arrow_string_view = false")
-        duck.guarded(lambda: connection.register("frame", frame))
+        duck.register(connection, "frame", frame)
         columns = columns_of(duck.relation(connection, "FROM frame", None))
         sent = [
             Column(one.name, _AS_TEXTS.sub(lambda part: part[1] or "VARCHAR", one.type)) for one in columns

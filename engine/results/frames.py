@@ -21,7 +21,8 @@ from .result import Result
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_Holder = duck.Connection | duck.Relation
+    _Holder = duck.Connection | duck.Relation
+
 _NESTED_BIT = re.compile(r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|(?<=[ (])BIT(?=[\[,)])|^BIT(?=\[)""")
 
 
@@ -81,7 +82,7 @@ def _converted(result: Result, convert: Callable[[_Holder], Any], count: int | N
     with converter() as connection:
         if (zone := zone_of(table.schema)) is not None:
             duck.execute(connection, f"SET SESSION TimeZone = {quote_string(zone)}")
-        relation = duck.guarded(lambda: connection.from_arrow(table))
+        relation = duck.from_arrow(connection, table)
         typed = duck.cast_columns(relation, _casts(result.columns, relation.types), "")
         return duck.guarded(lambda: convert(typed))
 

@@ -26,7 +26,7 @@ def arriving(
 
     failure: list[Exception] = []
     reader = pa.RecordBatchReader.from_batches(schema, _watched(batches, failure))
-    duck.guarded(lambda: connection.register(name, reader))
+    duck.register(connection, name, reader)
     try:
         yield
     except Exception as error:

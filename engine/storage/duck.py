@@ -2,6 +2,8 @@
 
 Promises: every exception of DuckDB leaves here as an `errors.Error` with an SQLSTATE, DuckDB's own message and, where
 DuckDB tells it, the position in the statement.
+Only the compiled core of the client is loaded with this module. The package `duckdb` around it takes five times as
+long, and gives connections their relations and their ways to and from Arrow: what needs these goes through this module.
 Leaves to others: which statement to run where (`running`), files and their names (`directory.py`).
 """
 
@@ -16,7 +18,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
-import duckdb
+import _duckdb
 
 from .. import errors
 from ..forking import stays_here
@@ -24,24 +26,21 @@ from ..types import Parameters, quote_identifier
 from . import interruption, long_intervals
 
 if TYPE_CHECKING:
+    import duckdb
     import pyarrow as pa
+
+    Relation: TypeAlias = duckdb.DuckDBPyRelation
+    Value: TypeAlias = duckdb.Value
 
 _T = TypeVar("_T")
 
-Connection: TypeAlias = duckdb.DuckDBPyConnection
+Connection: TypeAlias = _duckdb.DuckDBPyConnection
 """A connection of DuckDB's client; one thread at a time may use it."""
 
-Statement: TypeAlias = duckdb.Statement
+Statement: TypeAlias = _duckdb.Statement
 """A statement that DuckDB's parser has read: any connection can run it, any number of times."""
 
-Relation: TypeAlias = duckdb.DuckDBPyRelation
-"""A query that is bound on a connection."""
-
-Value: TypeAlias = duckdb.Value
-"""A parameter with a DuckDB type of its own: see `typed_value`."""
-
-
-VERSION = duckdb.__version__
+VERSION = _duckdb.__version__
 """Of the DuckDB that is installed."""
 TESTED = ((2, 0, 1), (2, 1))
 """The first version of DuckDB that does all that is relied on, and the first one of which nobody knows.
@@ -55,6 +54,24 @@ STORAGE_VERSION = "v2.0.0"
 FIRST_NEW_ROW = 36028797018960000
 """From here on DuckDB numbers the rows that the running transaction has added, until it commits: also those that were
 there, and of which it has changed a column with an index."""
+
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> type:
+        """`Relation`: a query that is bound on a connection. `Value`: a parameter with a DuckDB type of its own."""
+        if name not in ("Relation", "Value"):
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        import duckdb
+
+        return duckdb.Value if name == "Value" else duckdb.DuckDBPyRelation
+
+
+def _whole(connection: Connection) -> Connection:
+    """The connection, with all that the package `duckdb` adds to it when it loads."""
+    import duckdb  # noqa: F401
+
+    return connection
 
 
 def check_version(version: str = VERSION) -> None:
@@ -82,7 +99,7 @@ def open_instance(threads: int | None = None, memory_limit: str | None = None) -
     if memory_limit is not None:
         settings["memory_limit"] = memory_limit
     try:
-        connection = duckdb.connect(":memory:", config=settings)
+        connection = _duckdb.connect(":memory:", config=settings)
         # Rows travel between DuckDB's as Arrow: every type must come back as it was.
         connection.execute("SET GLOBAL arrow_lossless_conversion = true")
         # With 1.5 decimals are as wide as DuckDB has them, and strings travel as views.
@@ -95,7 +112,7 @@ def open_instance(threads: int | None = None, memory_limit: str | None = None) -
         connection.execute("SET GLOBAL checkpoint_on_detach = 'ENABLED'")
         # A table's name means a table, never a variable of the code that runs the statement.
         connection.execute("SET GLOBAL python_enable_replacements = false")
-    except duckdb.Error as error:
+    except _duckdb.Error as error:
         raise translate(error) from None
     stays_here(connection)
     return connection
@@ -119,20 +136,32 @@ def execute(
         return (
             connection.execute(statement) if parameters is None else connection.execute(statement, parameters)
         )
-    except duckdb.Error as error:
+    except _duckdb.Error as error:
         raise translate(error, sql) from None
 
 
 def typed_value(value: Any, kind: str) -> Value:
     """A parameter with a type. kind: as DuckDB writes it, such as `UTINYINT`."""
-    return duckdb.Value(value, duckdb.sqltype(kind))
+    import duckdb
+
+    return duckdb.Value(value, _duckdb.sqltype(kind))
+
+
+def register(connection: Connection, name: str, source: object) -> None:
+    """Have a name mean a frame, or rows of Arrow, on one connection. Raises errors.Error."""
+    guarded(lambda: _whole(connection).register(name, source))
+
+
+def from_arrow(connection: Connection, table: pa.Table) -> Relation:
+    """The rows of a table of Arrow as a query. Raises errors.Error."""
+    return guarded(lambda: _whole(connection).from_arrow(table))
 
 
 def parse(connection: Connection, sql: str) -> Statement | None:
     """What DuckDB's parser reads in `sql`; None if it makes more than one statement of it. Raises errors.Error."""
     try:
         statements = connection.extract_statements(sql)
-    except duckdb.Error as error:
+    except _duckdb.Error as error:
         raise translate(error, sql) from None
     return statements[0] if len(statements) == 1 else None
 
@@ -160,7 +189,7 @@ def rows(connection: Connection, sql: str, parameters: Parameters = None) -> lis
     """Run one statement and return all its rows. Raises errors.Error."""
     try:
         return execute(connection, sql, parameters).fetchall()
-    except duckdb.Error as error:
+    except _duckdb.Error as error:
         raise translate(error, sql) from None
 
 
@@ -214,9 +243,8 @@ def arrow_stream(
     interruption.check()
     _export(connection, exported=False)
     try:
-        relation = connection.sql(sql) if parameters is None else connection.sql(sql, params=parameters)
-        yield from _for_exact_arrow(relation).to_arrow_reader(batch_rows)
-    except duckdb.Error as error:
+        yield from _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows)
+    except _duckdb.Error as error:
         raise translate(error, sql) from None
     except (OSError, pa.ArrowException) as error:
         # Arrow passes DuckDB's exceptions on as its own; the kind is in the text.
@@ -231,14 +259,14 @@ def percent_done(connection: Connection) -> float | None:
     """How much of what `connection` runs is done, as DuckDB guesses; None if it cannot. Any thread may ask."""
     try:
         percent = connection.query_progress()
-    except duckdb.Error:  # It was closed meanwhile.
+    except _duckdb.Error:  # It was closed meanwhile.
         return None
     return percent if percent >= 0 else None
 
 
 def interrupt(connection: Connection) -> None:
     """Stop what the connection is doing; one that is closed does nothing. May be called from any thread."""
-    with suppress(duckdb.ConnectionException):
+    with suppress(_duckdb.ConnectionException):
         connection.interrupt()
 
 
@@ -252,9 +280,8 @@ def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa
     sql = f"SELECT * FROM ({sql}) LIMIT 0"
     _export(connection, exported=False)
     try:
-        relation = connection.sql(sql) if parameters is None else connection.sql(sql, params=parameters)
-        return _for_exact_arrow(relation).to_arrow_reader().schema
-    except duckdb.Error as error:
+        return _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader().schema
+    except _duckdb.Error as error:
         raise translate(error, sql) from None
 
 
@@ -262,12 +289,10 @@ def relation(
     connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None = None
 ) -> Relation:
     """A query that is bound but not run: `open_export` runs it. parsed: as in `execute`. Raises errors.Error."""
-    statement = parsed or sql
+    statement, bind = parsed or sql, _whole(connection).sql
     try:
-        made = (
-            connection.sql(statement) if parameters is None else connection.sql(statement, params=parameters)
-        )
-    except duckdb.Error as error:
+        made = bind(statement) if parameters is None else bind(statement, params=parameters)
+    except _duckdb.Error as error:
         raise translate(error, sql) from None
     errors.invariant(made is not None, "a query is a relation")
     return made
@@ -344,7 +369,7 @@ def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa
     if not any(message is not None and message.pattern == _COPIES for _, message, *_ in warnings.filters[:1]):
         # One copy of the rows costs less than a second run of their query.
         warnings.filterwarnings("ignore", _COPIES, UserWarning, re.escape(__name__))
-    return guarded(lambda: connection.to_arrow_reader(batch_rows), sql)
+    return guarded(lambda: _whole(connection).to_arrow_reader(batch_rows), sql)
 
 
 def prepare_export(connection: Connection) -> None:
@@ -385,37 +410,37 @@ def guarded(call: Callable[[], _T], sql: str = "") -> _T:
     """What `call` returns; an exception of DuckDB inside it becomes an errors.Error. sql: the statement, if known."""
     try:
         return call()
-    except duckdb.Error as error:
+    except _duckdb.Error as error:
         raise translate(error, sql) from None
     except OSError as error:
         # An Arrow stream passes the text of DuckDB's exception on, but not its class.
         kind = _class_named_in(str(error))
-        if kind is duckdb.Error:
+        if kind is _duckdb.Error:
             raise
         raise _translated(kind, str(error), sql) from None
 
 
-_BY_CLASS: tuple[tuple[type[duckdb.Error], type[errors.Error], str], ...] = (
-    (duckdb.ParserException, errors.ProgrammingError, "42601"),
-    (duckdb.SyntaxException, errors.ProgrammingError, "42601"),
-    (duckdb.CatalogException, errors.ProgrammingError, "42704"),
-    (duckdb.BinderException, errors.ProgrammingError, "42000"),
-    (duckdb.ConversionException, errors.DataError, "22P02"),
-    (duckdb.OutOfRangeException, errors.DataError, "22003"),
-    (duckdb.TypeMismatchException, errors.DataError, "42804"),
-    (duckdb.ConstraintException, errors.IntegrityError, "23000"),
-    (duckdb.InterruptException, errors.QueryCanceledError, "57014"),
-    (duckdb.TransactionException, errors.OperationalError, "40001"),
-    (duckdb.OutOfMemoryException, errors.OperationalError, "53200"),
-    (duckdb.PermissionException, errors.OperationalError, "42501"),
-    (duckdb.IOException, errors.OperationalError, "58030"),
-    (duckdb.DependencyException, errors.ProgrammingError, "2BP01"),
-    (duckdb.NotImplementedException, errors.NotSupportedError, "0A000"),
-    (duckdb.InvalidInputException, errors.ProgrammingError, "22023"),
-    (duckdb.InvalidTypeException, errors.ProgrammingError, "42804"),
-    (duckdb.SequenceException, errors.DataError, "2200H"),
-    (duckdb.FatalException, errors.InternalError, "XX000"),
-    (duckdb.InternalException, errors.InternalError, "XX000"),
+_BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (
+    (_duckdb.ParserException, errors.ProgrammingError, "42601"),
+    (_duckdb.SyntaxException, errors.ProgrammingError, "42601"),
+    (_duckdb.CatalogException, errors.ProgrammingError, "42704"),
+    (_duckdb.BinderException, errors.ProgrammingError, "42000"),
+    (_duckdb.ConversionException, errors.DataError, "22P02"),
+    (_duckdb.OutOfRangeException, errors.DataError, "22003"),
+    (_duckdb.TypeMismatchException, errors.DataError, "42804"),
+    (_duckdb.ConstraintException, errors.IntegrityError, "23000"),
+    (_duckdb.InterruptException, errors.QueryCanceledError, "57014"),
+    (_duckdb.TransactionException, errors.OperationalError, "40001"),
+    (_duckdb.OutOfMemoryException, errors.OperationalError, "53200"),
+    (_duckdb.PermissionException, errors.OperationalError, "42501"),
+    (_duckdb.IOException, errors.OperationalError, "58030"),
+    (_duckdb.DependencyException, errors.ProgrammingError, "2BP01"),
+    (_duckdb.NotImplementedException, errors.NotSupportedError, "0A000"),
+    (_duckdb.InvalidInputException, errors.ProgrammingError, "22023"),
+    (_duckdb.InvalidTypeException, errors.ProgrammingError, "42804"),
+    (_duckdb.SequenceException, errors.DataError, "2200H"),
+    (_duckdb.FatalException, errors.InternalError, "XX000"),
+    (_duckdb.InternalException, errors.InternalError, "XX000"),
 )
 
 _OWN_NAME_SUGGESTED = re.compile(r'\nDid you mean "duckraft_[^\n]*')
@@ -464,13 +489,13 @@ _SQLSTATES = tuple((state, re.compile(pattern, re.IGNORECASE)) for state, patter
 _LEADING_KIND = re.compile(r"^([A-Z][A-Za-z ]+) Error: ")
 
 
-def translate(error: duckdb.Error, sql: str = "") -> errors.Error:
+def translate(error: _duckdb.Error, sql: str = "") -> errors.Error:
     """Our error for one of DuckDB's: same message, with SQLSTATE, position in `sql` (if given) and retryable."""
     return _translated(type(error), str(error), sql)
 
 
-def _translated(duck_class: type[duckdb.Error], text: str, sql: str) -> errors.Error:
-    if issubclass(duck_class, duckdb.InterruptException) and (why := interruption.notice()) is not None:
+def _translated(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.Error:
+    if issubclass(duck_class, _duckdb.InterruptException) and (why := interruption.notice()) is not None:
         return why
     message, byte_offset = _message_and_offset(text)
     message = _OWN_NAME_SUGGESTED.sub("", message)
@@ -499,10 +524,10 @@ def is_invalidated(error: errors.Error) -> bool:
     return _INVALIDATED in error.message
 
 
-def _class_named_in(text: str) -> type[duckdb.Error]:
+def _class_named_in(text: str) -> type[_duckdb.Error]:
     """The class of the exception whose kind DuckDB's text names, such as `Out of Range Error: …`."""
     name = text.partition(" Error: ")[0].replace(" ", "").lower() + "exception"
-    return next((known for known, _, _ in _BY_CLASS if known.__name__.lower() == name), duckdb.Error)
+    return next((known for known, _, _ in _BY_CLASS if known.__name__.lower() == name), _duckdb.Error)
 
 
 def _message_and_offset(text: str) -> tuple[str, int | None]:

@@ -42,7 +42,7 @@ class Preview:
         self._connection = connection_for(rows.schema)
         # Columns of a result may have the same name; those of a table may not.
         numbered = rows.rename_columns([str(number) for number in range(rows.num_columns)])
-        self._rows = duck.guarded(lambda: self._connection.from_arrow(numbered))
+        self._rows = duck.from_arrow(self._connection, numbered)
 
     def box(self) -> str:
         """As a text."""

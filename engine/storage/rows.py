@@ -205,7 +205,7 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
             source = pa.ipc.open_stream(rows.data)
         except (OSError, pa.ArrowException) as error:
             raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
-        duck.guarded(lambda: connection.register(ROWS_NAME, source))
+        duck.register(connection, ROWS_NAME, source)
         yield
         # Where the statement failed, the end of its transaction takes the registration away.
         duck.guarded(lambda: connection.unregister(ROWS_NAME))

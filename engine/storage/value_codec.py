@@ -134,7 +134,6 @@ _WRITERS: dict[type, Callable[[Parts, Any], None]] = {
     list: _write_items(b"l"),
     tuple: _write_items(b"u"),
     dict: _write_mapping,
-    duck.Value: _write_typed,
 }
 
 
@@ -152,6 +151,9 @@ def _write_other(parts: Parts, value: Any) -> None:
             return
     if isinstance(value, Mapping):
         _write_mapping(parts, value)
+        return
+    if isinstance(value, duck.Value):  # Last: to ask for this class loads all of DuckDB's client.
+        _write_typed(parts, value)
         return
     raise NotSupportedError(
         f"a value of the Python type {type(value).__name__} cannot be a parameter",

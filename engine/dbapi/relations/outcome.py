@@ -80,7 +80,7 @@ class _OfArrow(Relation):
             connection = stack.enter_context(converter())
             if (zone := zone_of(self._kept.schema)) is not None:
                 duck.execute(connection, f"SET SESSION TimeZone = {quote_string(zone)}")
-            duck.guarded(lambda: connection.register(frame_source(self._kept).sql, self._kept))
+            duck.register(connection, frame_source(self._kept).sql, self._kept)
             opening = Opening(connection, query.text, wants_arrow=always if as_arrow else None)
             opening.run()
             return opening.result(on_close=stack.pop_all().close)

@@ -12,7 +12,7 @@ def borrow(context: Context, name: str, frame: object) -> None:
     """Have a name mean a frame. The connection to the gateway must be free. Raises errors.Error."""
     keep_up(context)
     context.connections.transactions.check_usable()
-    duck.guarded(lambda: context.connections.gateway.register(name, frame))
+    duck.register(context.connections.gateway, name, frame)
     context.borrowed |= {folded(name)}
     context.temporaries |= {folded(name)}
     _note_transaction(context)

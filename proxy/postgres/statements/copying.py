@@ -133,7 +133,7 @@ class CopyIn:
         if not is_plain or self._text.condition is not None:
             return None
         with gateway.asking(about_rows=False) as connection:
-            duck.guarded(lambda: connection.register(HANDED_IN, spool.reader()))
+            duck.register(connection, HANDED_IN, spool.reader())
             rows = duck.rows(connection, self._query())
         if any(value in _INFINITE for values in rows for value in values):
             return None
@@ -164,7 +164,7 @@ class CopyIn:
         with self._state.session.context.gateway.asking() as connection:
             for index, target in enumerate(self._targets):
                 value = target.sql(index)
-                duck.guarded(lambda: connection.register(HANDED_IN, spool.reader()))
+                duck.register(connection, HANDED_IN, spool.reader())
                 wrong = duck.rows(
                     connection,
                     f"SELECT {LINE}, CAST({column_name(index)} AS VARCHAR) FROM {quote_identifier(HANDED_IN)}"

@@ -196,7 +196,7 @@ def _cut_by_duckdb(
 
     numbered = rows.append_column(SHARD, places.astype("int64"))
     with context.connections.reader(None) as connection:
-        duck.guarded(lambda: connection.register("duckraft_batch", numbered))
+        duck.register(connection, "duckraft_batch", numbered)
         for place in map(int, np.unique(places)):
             query = f"SELECT * EXCLUDE ({SHARD}) FROM duckraft_batch WHERE {SHARD} = {place}"
             for batch in duck.arrow_stream(connection, query, None, rows.num_rows):
