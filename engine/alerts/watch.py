@@ -12,13 +12,14 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ..errors import Error
 from ..threads import start_thread
 from .board import AlertBoard
-from .builtin import OF_ALL, OF_CLUSTERS, OF_EACH_NODE
+from .builtin import BUILT_IN, OF_ALL, OF_CLUSTERS, OF_EACH_NODE
 from .notifications import Notifications
 from .rules import AlertRule, AlertRules
 from .snapshots import Snapshot
@@ -57,8 +58,8 @@ class AlertWatch:
         `OF_EACH_NODE`."""
         self.share: Callable[[], None] = lambda: None
         """Told whenever the board may have changed, before anybody hears of it; set there, too."""
-        self.is_moot: Callable[[AlertRule], bool] = lambda _: False
-        """Whether a rule is known to be false, so that a seldom look is enough."""
+        self.moot: Callable[[], Collection[str]] = lambda: ()
+        """The keys of the built-in rules that are known to be false now, so that a seldom look is enough."""
         self.often_s = OFTEN_S
         """How long it rests between two rounds; a test may want less."""
         self._rules = rules
@@ -136,12 +137,13 @@ class AlertWatch:
                 self._tell(over)
         self._due = {key: due for key, due in self._due.items() if key in rules}
         self._late &= rules.keys()
+        moot = self._moot()
         for key, rule in rules.items():
             if not self._is_for_me(key):
                 continue
             known, due_s = self._due.get(key, (None, 0.0))
             began_s = time.monotonic()
-            if self.is_moot(rule) and self._is_in(key, State.OK):
+            if key in moot and rule == BUILT_IN[key] and self._is_in(key, State.OK):
                 due_s += SELDOM_S
             if self._closing.is_set() or (known == rule and began_s < due_s):
                 continue
@@ -160,6 +162,12 @@ class AlertWatch:
             if event is not None:
                 self._tell(event)
         self._share()
+
+    def _moot(self) -> Collection[str]:
+        try:
+            return self.moot()
+        except (Error, OSError):
+            return ()  # The rules that it concerns will fail, and say why.
 
     def _is_for_me(self, key: str) -> bool:
         return key in OF_EACH_NODE or self.is_on_duty()

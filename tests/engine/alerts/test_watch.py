@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import queue
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -129,6 +130,31 @@ def test_rules_about_an_archive_are_looked_at_often_only_where_there_is_one(
         database.backups.configure(str(tmp_path / "archive"))
         watch._look_round(conditions)
         assert looked.count("archive_gap") == 2
+
+
+def test_a_built_in_rule_that_was_altered_is_looked_at_as_often_as_any(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    looked: list[str] = []
+    rules = AlertRules((replace(BUILT_IN["disk_full"], condition="1 > 2"),))
+    conditions, watch = (
+        Conditions(lambda _: database.session()),
+        AlertWatch(lambda: rules, None, lambda: False),
+    )
+    monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Look())
+    monkeypatch.setattr("duckraft.engine.alerts.watch._SHARE", 0)
+    watch.often_s, watch.moot = 0.0, lambda: BUILT_IN
+    for _ in range(3):
+        watch._look_round(conditions)
+    assert (looked.count("disk_full"), looked.count("archive_gap")) == (3, 1)
+
+
+def test_rules_are_looked_at_though_nobody_can_tell_which_are_moot(
+    session: Session, database: Database, told: queue.Queue[AlertEvent], tmp_path: Path
+) -> None:
+    database.gateway.alerts.moot = (tmp_path / "gone").read_text
+    session.execute("CREATE ALERT a WHEN 1 > 0")
+    assert told.get(timeout=SOON_S).event == "fired"
 
 
 def test_who_is_relieved_while_it_looks_tells_nothing(
