@@ -229,19 +229,16 @@ class Gateway:
         """Who looks at the rules of alerts, once it was told to start."""
         with self._alerts_lock:
             if self._alerts is None:
-                from ..alerts.builtin import is_moot, of_standby  # Late: most programs never ask.
+                from ..alerts.builtin import of_standby  # Late: most programs never ask.
                 from ..alerts.watch import AlertWatch
+                from .moot_alerts import moot_alerts
 
                 self._alerts = AlertWatch(
                     lambda: of_standby(self.catalog.alerts) if self.catalog.standby else self.catalog.alerts,
                     self.open_alerts_session,
                     has_cluster=lambda: self.cluster is not None,
                 )
-                self._alerts.is_moot = lambda rule: is_moot(
-                    rule,
-                    has_archive=bool(self.catalog.archive.location),
-                    is_standby=bool(self.catalog.standby),
-                )
+                self._alerts.moot = lambda: moot_alerts(self)
             return self._alerts
 
     @property
