@@ -169,7 +169,7 @@ class Session:
             running.leave()
             self.context.limits.leave()
         if not result.streaming:
-            execution.rows = max(result.rowcount, 0)
+            execution.rows = max(result.rowcount, result.kept_rows)
             running.end()
         else:
             result.running, result.execution = running, execution

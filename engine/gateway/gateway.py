@@ -41,13 +41,14 @@ from .sequence_blocks import SequenceBlocks
 from .sessions import Client, Sessions
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
-from .versions import ShardVersions, WriteLock
+from .versions import Changes, ShardVersions, WriteLock
 from .views import GatewayViews
 
 if TYPE_CHECKING:
     from ..alerts.conditions import AskingSession
     from ..alerts.watch import AlertWatch
     from ..coordination.store import Store
+    from ..results.cache import ResultCache
     from ..transactions.commit_log import ClusterLog
     from .access_control import AccessControl
     from .backups import Backups
@@ -134,6 +135,10 @@ class Gateway:
         self._shown_archive = ArchiveSettings()
         self.settings_version = 0
         """How often a session has changed a setting of DuckDB's."""
+        self.settings_changes = Changes()
+        """The same for who must know of a change while it is made."""
+        self.result_cache: ResultCache | None = None
+        """Once it was given a size."""
         self.scratch = Scratch.open(directory)
         duck.execute(instance, f"SET GLOBAL temp_directory = {quote_string(str(self.scratch.path))}")
 

@@ -14,6 +14,7 @@ from .group_replicas import GroupReplica, RecentReplicas
 from .sessions import session_state
 
 if TYPE_CHECKING:
+    from ..results.cache import ResultCache
     from .backups import ArchiveStatus
     from .cluster import NodeState, ReplicaState
     from .gateway import Gateway
@@ -147,6 +148,11 @@ def _of_standby(figure: Callable[[StandbyStatus], float]) -> Callable[[Gateway],
     return read
 
 
+def _of_result_cache(figures: Callable[[ResultCache], Readings]) -> Callable[[Gateway], Readings]:
+    """Reads figures of the result cache, once it was given a size."""
+    return lambda gateway: [] if gateway.result_cache is None else figures(gateway.result_cache)
+
+
 def _backup_age_s(status: ArchiveStatus) -> float | None:
     return None if status.last_backup_at is None else time.time() - status.last_backup_at.timestamp()
 
@@ -193,6 +199,25 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         ("outcome",),
     ),
     Metric("duckraft_locks", MetricKind.GAUGE, "Locks that are `held` or `waited for`.", _locks, ("state",)),
+    Metric(
+        "duckraft_result_cache_queries_total",
+        MetricKind.COUNTER,
+        "Queries while the result cache is on: `hit`, `miss`, or `bypass` for those that it does not take.",
+        _of_result_cache(lambda cache: [((one,), count) for one, count in list(cache.outcomes.items())]),
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_result_cache_bytes",
+        MetricKind.GAUGE,
+        "Memory that the result cache takes.",
+        _of_result_cache(lambda cache: alone(cache.used_bytes)),
+    ),
+    Metric(
+        "duckraft_result_cache_evictions_total",
+        MetricKind.COUNTER,
+        "Entries that left the result cache for lack of room.",
+        _of_result_cache(lambda cache: alone(cache.evictions)),
+    ),
     Metric(
         "duckraft_firing_alerts",
         MetricKind.GAUGE,

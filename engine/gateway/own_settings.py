@@ -86,17 +86,44 @@ def _isolation(value: str) -> str:
     return level.value
 
 
-def _read_only(value: str) -> str:
-    folded = value.lower()
-    if folded in ("on", "true", "yes", "1"):
-        return "on"
-    if folded in ("off", "false", "no", "0"):
-        return "off"
-    raise ProgrammingError(
-        f'parameter "default_transaction_read_only" requires a Boolean value: "{value}"',
-        sqlstate="22023",
-        hint="It is on or off.",
-    )
+def _switch(name: str) -> Callable[[str], str]:
+    """Checks the value of a setting that is on or off."""
+
+    def checked(value: str) -> str:
+        folded = value.lower()
+        if folded in ("on", "true", "yes", "1"):
+            return "on"
+        if folded in ("off", "false", "no", "0"):
+            return "off"
+        raise ProgrammingError(
+            f'parameter "{name}" requires a Boolean value: "{value}"',
+            sqlstate="22023",
+            hint="It is on or off.",
+        )
+
+    return checked
+
+
+_SIZE = re.compile(r"(?i)\s*(?:0|([0-9]{1,15})\s*([KMGT])(i?)B)\s*", re.ASCII)
+
+
+def size_bytes(value: str) -> int:
+    """The bytes of a value of `result_cache_size`, with units as in DuckDB. Raises ProgrammingError (22023)."""
+    found = _SIZE.fullmatch(value)
+    if found is None:
+        raise ProgrammingError(
+            f'invalid value for "result_cache_size": "{value}"',
+            sqlstate="22023",
+            hint="It is a whole number with KB, MB, GB, TB, or KiB and so on, such as '256MB'; 0 for no cache.",
+        )
+    if found[1] is None:
+        return 0
+    unit: int = (1024 if found[3] else 1000) ** ("KMGT".index(found[2].upper()) + 1)
+    return int(found[1]) * unit
+
+
+def _size(value: str) -> str:
+    return "".join(value.split()) if size_bytes(value) else "0"
 
 
 def _catalog_version(value: str) -> str:
@@ -145,7 +172,7 @@ _ALL = (
         "off",
         "on, off",
         "Whether new transactions may only read",
-        _read_only,
+        _switch("default_transaction_read_only"),
     ),
     OwnSetting(
         "default_table_strategy",
@@ -190,6 +217,21 @@ _ALL = (
         ", ".join(_BINDINGS),
         "Who reads the shards for a query",
         _one_of("duckraft_binding", _BINDINGS),
+    ),
+    OwnSetting(
+        "result_cache",
+        "on",
+        "on, off",
+        "Whether this session uses the result cache, once that has a size",
+        _switch("result_cache"),
+    ),
+    OwnSetting(
+        "result_cache_size",
+        "0",
+        "a size such as 256MB; 0 for no cache",
+        "How much memory the answers of queries may take",
+        _size,
+        is_global=True,
     ),
     OwnSetting(
         "slow_query_threshold",

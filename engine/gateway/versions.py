@@ -75,17 +75,42 @@ class ShardVersions:
         return all(self.changes(number) == changes for number, changes in known)
 
 
+class Changes:
+    """How often something other than rows was changed. Any number of threads may be inside the block that does it."""
+
+    def __init__(self) -> None:
+        self._begun = self._ended = 0
+        self._lock = threading.Lock()
+
+    @property
+    def count(self) -> int | None:
+        """The same number at two moments only if no change was under way in between; None while one is."""
+        with self._lock:
+            return self._ended if self._ended == self._begun else None
+
+    def __enter__(self) -> None:
+        with self._lock:
+            self._begun += 1
+
+    def __exit__(self, *exception: object) -> None:
+        with self._lock:
+            self._ended += 1
+
+
 class WriteLock(CancellableLock):
     """The lock that everybody holds who changes data or definitions. One thread may take it several times."""
 
     def __init__(self, versions: ShardVersions) -> None:
         super().__init__()
+        self.turns = Changes()
+        """How often it was held."""
         self._versions = versions
         self._depth = 0
         self._told = 0
 
     def __enter__(self) -> None:
         super().__enter__()
+        self.turns.__enter__()
         self._depth += 1
         if self._depth == 1:
             self._told = self._versions.told
@@ -94,4 +119,5 @@ class WriteLock(CancellableLock):
         self._depth -= 1
         if self._depth == 0 and self._versions.told == self._told:
             self._versions.all_changed()
+        self.turns.__exit__()
         super().__exit__(*exception)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from ..lazy import dataclass
 from ..running.changing.unsteady import unsteady_call
+from ..sql.determinism import GENERATORS
 from ..sql.lexer import significant
 from ..sql.names import folded
 from ..sql.references import Reference, Sort, references
@@ -18,11 +19,6 @@ from ..sql.references import Reference, Sort, references
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
     from ..running.context import Context
-
-_GENERATORS = frozenset(
-    {"generate_series", "json_each", "json_tree", "range", "repeat", "repeat_row", "test_all_types", "unnest"}
-)
-"""Table functions whose rows are decided by their arguments."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +79,7 @@ def _is_known(context: Context, reference: Reference) -> bool:
     schema = ".".join(before) or "main"
     kinds = {known.kind for known in catalog.definitions if known.key[1:] == (schema, name)}
     if reference.sort is Sort.FUNCTION:
-        return not reference.is_source or name in _GENERATORS or "MACRO TABLE" in kinds
+        return not reference.is_source or name in GENERATORS or "MACRO TABLE" in kinds
     if name in context.temporaries and not before:
         return name not in context.borrowed  # A table that only this session can change.
     if any(table == name for _, table in catalog.grouped):

@@ -32,10 +32,6 @@ from .row_source import ARROW_BATCH_ROWS
 _INFINITE = {"infinity": 1, "-infinity": -1}
 _UNIT = re.compile(r"(-?\d+) (year|month|day)")
 _CLOCK = re.compile(r"(-?)(\d+):(\d\d):(\d\d)(?:\.(\d{1,6}))?")
-_EXACT = re.compile(
-    r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT)|HUGEINT|FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)|BOOLEAN|VARCHAR|BLOB|UUID"
-    r"|DATE|TIMESTAMP"
-)
 _CANNOT = "cannot keep the rows of an open result"
 
 
@@ -61,6 +57,12 @@ class ArrowRows:
         self._batches = batches
         self._close = close
         self._ahead: deque[pa.RecordBatch] = deque()
+
+    def pass_through(
+        self, passing: Callable[[pa.Schema, Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
+    ) -> None:
+        """Have the batches, of which none was read yet, come by way of something that sees them all."""
+        self._batches = passing(self.schema, self._batches)
 
     def read(self, count: int) -> pa.RecordBatch | None:
         """One to `count` more rows; None at the end. Raises errors.Error."""
@@ -156,30 +158,6 @@ def spilled_rows(rows: ArrowRows, directory: Path) -> ArrowRows:
         return ArrowRows(rows.schema, iter(pa.ipc.open_stream(file)), file.close)
     except OSError as error:
         raise file_error(error, _CANNOT) from None
-
-
-def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
-    """Whether `rows_of_values` makes the very Arrow that DuckDB would have given: of these rows, or of any (None)."""
-    for at, column in enumerate(columns):
-        if _EXACT.fullmatch(column.type) is None:
-            return False
-        fits = _ENDS.get(column.type)
-        if fits is not None and (rows is None or not all(row[at] is None or fits(row[at]) for row in rows)):
-            return False
-    return True
-
-
-def _is_finite(value: datetime.date | str) -> bool:
-    """DuckDB's client gives the first or last day for infinity, and a text for what is beyond these."""
-    return not isinstance(value, str) and datetime.MINYEAR < value.year < datetime.MAXYEAR
-
-
-_ENDS: dict[str, Callable[[Any], bool]] = {
-    "DATE": _is_finite,
-    "TIMESTAMP": _is_finite,
-    "HUGEINT": lambda value: abs(value) < 10**38,
-}
-"""Types that are exact but at their ends: whether a value is between these."""
 
 
 def rows_of_values(

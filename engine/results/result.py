@@ -21,6 +21,7 @@ from ..errors import Error, InterfaceError, InternalError, ProgrammingError, Que
 from ..sql.sequences import draws
 from ..storage import duck
 from ..types import Column, Row
+from .exact import are_exact
 from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowSource, nests_too_deep
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
     from ..monitoring.execution import Execution
     from ..storage.interruption import Running
+    from .answers import Copy
     from .arrow import ArrowRows
 
 _T = TypeVar("_T")
@@ -44,6 +46,7 @@ class Result:
     text: the statement, for the positions of errors that come with a row, if `source` runs just that. on_close: called
     once, when no more rows come or the result is closed. interrupt: stops what works for the rows besides the
     connection they wait on. plan: what the lines of an EXPLAIN say, as plain values. arrow: in place of `source`.
+    kept_rows: how many there are, if they come from the result cache.
     """
 
     def __init__(
@@ -59,11 +62,13 @@ class Result:
         interrupt: Callable[[], None] | None = None,
         plan: dict[str, Any] | None = None,
         arrow: ArrowRows | None = None,
+        kept_rows: int = 0,
     ) -> None:
         self.columns = tuple(columns)
         self.tag = tag
         self.rowcount = rowcount
         self.plan = plan
+        self.kept_rows = kept_rows
 
         # What its session sets.
         self.running: Running | None = None
@@ -99,6 +104,7 @@ class Result:
         self._on_close = on_close
         self._interrupt = interrupt
         self._before_rows: Callable[[], None] | None = None
+        self._copy: Copy | None = None
         self._failure: Error | None = None
         self._closed = False
 
@@ -191,6 +197,7 @@ class Result:
         source, self.again = self._source, None
         if not isinstance(source, duck.Connection):
             raise InternalError("these rows wait on no connection")
+        self._pass_copy()
         try:
             taken = self._for_reader(
                 lambda: self._ending(lambda: duck.guarded(lambda: take(source), self._text))
@@ -202,6 +209,19 @@ class Result:
             self.execution.rows += len(next(iter(taken.values())) if isinstance(taken, dict) else taken)
         self._finish()
         return taken
+
+    def copy_to(self, copy: Copy) -> None:
+        """Have a copy see the rows, of which none was read yet, as they leave where they wait."""
+        if self._arrow is None:
+            self._copy = copy
+        else:
+            self._arrow.pass_through(copy.passing)
+
+    def _pass_copy(self) -> None:
+        """The rows leave in a form that the copy does not take."""
+        copy, self._copy = self._copy, None
+        if copy is not None:
+            copy.taken()
 
     def before_rows(self, call: Callable[[], None]) -> None:
         """Call this now if the statement has run to its end, else whenever rows were read, before they are given out.
@@ -343,6 +363,8 @@ class Result:
         rows: list[Row] = self._ending(lambda: duck.guarded(fetch, self._text))
         if self.execution is not None:
             self.execution.rows += len(rows)
+        if self._copy is not None:
+            self._copy.add(rows)
         # DuckDB gives fewer rows than it is asked for only at the end: one question less for a small result.
         if size is None or not rows or (len(rows) < size and isinstance(source, duck.Connection)):
             self._finish()
@@ -375,6 +397,7 @@ class Result:
         from .arrow import rows_of_values
 
         if (waiting := self._waiting_arrow(is_whole=is_whole)) is not None:
+            self._pass_copy()
             self._arrow = waiting
             self._source, self.again, self._arrow_waits, self._arrow_only = None, None, True, True
             return waiting
@@ -405,8 +428,6 @@ class Result:
 
     def _values_will_do(self) -> bool:
         """Whether Arrow is better made of values than by a second run: they are few, or numbers are drawn for them."""
-        from .arrow import are_exact
-
         if any(self.arrow_types) or not are_exact(self.columns, []):
             return False
         if self.execution is not None and draws(self.execution.statement) and are_exact(self.columns, None):
@@ -454,6 +475,8 @@ class Result:
 
     def _finish(self) -> None:
         """The last row has come."""
+        if self._copy is not None:
+            self._copy.end()
         if self.on_last_row is not None:
             self.on_last_row()
         self._end()
@@ -463,7 +486,7 @@ class Result:
         if self._arrow is not None and self._arrow_waits:
             self._arrow.close()  # First: so long its connection does nothing else.
             self._arrow_waits = False
-        self._source = None
+        self._source = self._copy = None
         if self.running is not None:
             self.running.end()
         on_close, self._on_close = self._on_close, None

@@ -372,6 +372,17 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
 
 def _run_alone(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement of this database, not of its groups."""
+    cache = context.gateway.result_cache
+    if cache is None or not cache.size_bytes:
+        return _run_anew(context, statement, parameters)
+    from .reading.cached import run_cached  # Late: it is off in most programs.
+
+    return run_cached(
+        context, cache, statement, parameters, partial(_run_anew, context, statement, parameters)
+    )
+
+
+def _run_anew(context: Context, statement: Statement, parameters: Parameters) -> Result:
     sql = statement.written
     is_hidden = bool(context.temporaries) and temporary.hides(context, sql)
     if not is_hidden:

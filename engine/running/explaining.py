@@ -134,7 +134,13 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
             costs = _run_query(context, plan, body, parameters, planning_ms, spread)
     node_of = context.gateway.node_of if spread is None else spread.node_of
     values = values_of(plan, body, node_of, costs, nodes)
-    return told(explain(plan, body, node_of, costs, nodes), values, parts)
+    lines = explain(plan, body, node_of, costs, nodes)
+    if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
+        from .reading import cached
+
+        values["result_cache"] = cached.told(context, cache, body, parameters)
+        lines.insert(2, f"  result cache: {values['result_cache']}")
+    return told(lines, values, parts)
 
 
 def _run_query(

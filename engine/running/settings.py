@@ -8,7 +8,7 @@ from collections.abc import Callable
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway import listing
 from ..gateway.consistency import Consistency
-from ..gateway.own_settings import OWN, READABLE, VARIABLE
+from ..gateway.own_settings import OWN, READABLE, VARIABLE, size_bytes
 from ..results.result import Result
 from ..sql.dialect import Dialect
 from ..sql.durations import milliseconds
@@ -50,7 +50,8 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     fill_system_tables(context.gateway, sql)
     if lexemes[0].upper == "LOAD":
         context.gateway.has_foreign_functions = True
-    return apply_setting(context.gateway, context.connections, sql)
+    with context.gateway.settings_changes:
+        return apply_setting(context.gateway, context.connections, sql)
 
 
 def _is_kept(context: Context, sql: str, lexemes: list[Lexeme]) -> bool:
@@ -226,6 +227,20 @@ def _set_slow_query_values(context: Context, value: str) -> None:
     context.gateway.monitor.slow_queries.masks_values = value == "masked"
 
 
+def _set_result_cache_size(context: Context, value: str) -> None:
+    from ..results.cache import ResultCache  # Late: it is off in most programs.
+
+    gateway = context.gateway
+    with gateway.system_lock:
+        if gateway.result_cache is None:
+            gateway.result_cache = ResultCache()
+        gateway.result_cache.resize(size_bytes(value))
+
+
+def _set_result_cache(context: Context, value: str) -> None:
+    context.uses_result_cache = value == "on"
+
+
 _EFFECTS: dict[str, Callable[[Context, str], None]] = {
     "duckraft_binding": _set_binding,
     "duckraft_catalog_version": _set_catalog_version,
@@ -242,5 +257,7 @@ _EFFECTS: dict[str, Callable[[Context, str], None]] = {
     "max_staleness": _set_max_staleness,
     "failover_timeout": _set_failover_timeout,
     "slow_query_threshold": _set_slow_query_threshold,
+    "result_cache": _set_result_cache,
+    "result_cache_size": _set_result_cache_size,
     "slow_query_values": _set_slow_query_values,
 }

@@ -115,6 +115,16 @@ def defaults_of(connection: duck.Connection, table: Table) -> list[str]:
     return [default for (default,) in found]
 
 
+def generated_of(connection: duck.Connection, table: Table) -> list[str]:
+    """The expressions of its generated columns, which are computed whenever they are read."""
+    found = duck.rows(
+        connection,
+        f"SELECT generation_expression FROM system.main.duckdb_columns() WHERE is_generated AND {OF_TABLE}",
+        _place(table),
+    )
+    return [expression for (expression,) in found]
+
+
 def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint]:
     """Those of a table that DuckDB keeps, but for NOT NULL, in their order."""
     rows = duck.rows(

@@ -47,6 +47,40 @@ FUNCTIONS = _words(
 )
 """Functions whose value is decided by their arguments and the settings, to the last bit and on every machine."""
 
+STEADY_FUNCTIONS = FUNCTIONS | _words(
+    """
+    acos acosh add aggregate any_value apply approx_count_distinct approx_quantile approx_top_k arbitrary arg_max
+    arg_max_null arg_min arg_min_null argmax argmin array_agg array_aggregate array_apply array_cat
+    array_cosine_distance array_cosine_similarity array_distance array_distinct array_dot_product array_filter
+    array_has array_has_all array_has_any array_indexof array_inner_product array_intersect array_position
+    array_reduce array_reverse array_slice array_sort array_to_json array_to_string array_transform array_unique
+    asin asinh atan atan2 atanh avg bar bin bit_and bit_or bit_xor bool_and bool_or cardinality cbrt corr cos cosh
+    cot count count_if count_star countif covar_pop covar_samp cume_dist damerau_levenshtein days_in_month degrees
+    dense_rank divide entropy enum_code enum_first enum_last enum_range equi_width_bins exp favg fdiv fill filter
+    first first_value flatten fmod format format_bytes from_json fsum gamma generate_series generate_subscripts
+    geomean geometric_mean group_concat hamming hash histogram ilike_escape jaccard jaro_similarity
+    jaro_winkler_similarity json_contains json_group_array json_group_object json_pretty json_transform json_value
+    kahan_sum kurtosis kurtosis_pop lag last last_value lead levenshtein lgamma like_escape list list_aggr
+    list_aggregate list_apply list_avg list_cat list_cosine_distance list_cosine_similarity list_count list_distance
+    list_distinct list_dot_product list_element list_filter list_first list_has_all list_has_any list_indexof
+    list_inner_product list_intersect list_last list_max list_median list_min list_position list_reduce list_resize
+    list_reverse list_reverse_sort list_select list_slice list_sort list_sum list_transform list_unique list_where
+    list_zip listagg ln log log10 log2 mad make_timestamptz map_concat map_contains map_entries map_extract_value
+    max max_by md5_number mean median min min_by mode nanosecond nfc_normalize not_ilike_escape not_like_escape
+    nth_value ntile octet_length overlay percent_rank percentile_cont percentile_disc pi pow power printf product
+    quantile quantile_cont quantile_disc radians range rank rank_dense reduce regexp_escape regexp_extract_all
+    regexp_split_to_array regexp_split_to_table regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope
+    regr_sxx regr_sxy regr_syy round_even row_number row_to_json sem sin sinh skewness split stddev stddev_pop
+    stddev_samp str_split str_split_regex string_agg string_split_regex string_to_array struct_insert sum tan tanh
+    time_bucket timezone to_timestamp unnest var_pop var_samp variance wavg weighted_avg
+    """
+)
+"""Functions that look at nothing but their arguments and the settings. Their last bit, or which of several values they
+take, may differ between two runs: either is right."""
+
+GENERATORS = _words("generate_series json_each json_tree range repeat repeat_row test_all_types unnest")
+"""Table functions whose rows are decided by their arguments."""
+
 TYPES = _words(
     """
     BIGINT BIGNUM BINARY BIT BITSTRING BLOB BOOL BOOLEAN BPCHAR BYTEA CHAR DATE DATETIME DEC DECIMAL DOUBLE

@@ -7,6 +7,8 @@ of one connection: functions that sort are never run again.
 
 from __future__ import annotations
 
+import hashlib
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
@@ -31,6 +33,8 @@ SETTLED = {
 
 _TIME = frozenset({"TimeZone", "Calendar"})
 _SAME_AS_UTC = frozenset({"UTC", "Etc/UTC"})
+_OUR_OWN = re.compile(r"arrow|progress_bar|profil|^search_path$|^schema$")
+"""Settings that duckraft sets on a connection as a statement needs them."""
 
 Settings = tuple[tuple[str, str], ...]
 """(name, value) of some of DuckDB's settings, as texts."""
@@ -52,6 +56,13 @@ def deviating(connection: duck.Connection) -> Settings:
         for (name, settled), value in zip(SETTLED.items(), values, strict=True)
         if value != settled and not (name == "TimeZone" and value in _SAME_AS_UTC)
     )
+
+
+def digest(connection: duck.Connection) -> str:
+    """A text that two connections share only if a query means the same on both. Raises errors.Error."""
+    listed = duck.rows(connection, "SELECT name, value FROM system.main.duckdb_settings() ORDER BY name")
+    values = [pair for pair in listed if _OUR_OWN.search(pair[0]) is None]
+    return hashlib.sha256(repr((values, deviating(connection))).encode()).hexdigest()
 
 
 def without_time(settings: Settings) -> Settings:

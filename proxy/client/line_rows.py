@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
+from duckraft.engine.results.exact import are_exact
 from duckraft.engine.results.row_source import ARROW_BATCH_ROWS
 from duckraft.engine.types import Column, Row
 
@@ -81,7 +82,7 @@ class LineRows:
 
         For a header that has `again`, before the session's next request.
         """
-        from duckraft.engine.results.arrow import are_exact, rows_of_values  # Late: it needs Arrow.
+        from duckraft.engine.results.arrow import rows_of_values  # Late: it needs Arrow.
 
         session = self._session
         if self._is_begun:
