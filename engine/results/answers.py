@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING
 
+from ..lazy import dataclass
 from ..storage.returning import Texts
 from ..types import Column, Row
 from .exact import are_exact

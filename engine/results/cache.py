@@ -11,8 +11,8 @@ import sys
 import threading
 from collections import Counter, OrderedDict
 from collections.abc import Hashable
-from dataclasses import dataclass
 
+from ..lazy import dataclass
 from .answers import Answer
 
 _SHARE = 8

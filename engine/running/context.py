@@ -95,7 +95,6 @@ class Context:
         self.bound_plans: dict[str, Plan] = {}
         """Plans of which DuckDB was found to take the texts, by their queries."""
         self.allowed_tiers: frozenset[Tier] | None = None
-        self.uses_result_cache = True
         self.has_own_macros = False
         self._has_own_state = False
         self.borrowed: frozenset[str] = frozenset()

@@ -237,10 +237,6 @@ def _set_result_cache_size(context: Context, value: str) -> None:
         gateway.result_cache.resize(size_bytes(value))
 
 
-def _set_result_cache(context: Context, value: str) -> None:
-    context.uses_result_cache = value == "on"
-
-
 _EFFECTS: dict[str, Callable[[Context, str], None]] = {
     "duckraft_binding": _set_binding,
     "duckraft_catalog_version": _set_catalog_version,
@@ -257,7 +253,7 @@ _EFFECTS: dict[str, Callable[[Context, str], None]] = {
     "max_staleness": _set_max_staleness,
     "failover_timeout": _set_failover_timeout,
     "slow_query_threshold": _set_slow_query_threshold,
-    "result_cache": _set_result_cache,
+    "result_cache": lambda _context, _value: None,  # Queries look at the value itself.
     "result_cache_size": _set_result_cache_size,
     "slow_query_values": _set_slow_query_values,
 }

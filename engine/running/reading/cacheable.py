@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import dataclass
 from typing import Any
 
 from ...catalog.model import Catalog, Definition, Table
 from ...gateway.home import HOME
+from ...lazy import dataclass
 from ...shards.definitions import generated_of
 from ...sql.bodies import bodies
 from ...sql.determinism import GENERATORS, STEADY_FUNCTIONS

@@ -13,7 +13,6 @@ from __future__ import annotations
 import re
 import weakref
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
@@ -22,6 +21,7 @@ from uuid import UUID
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, QueryCanceledError
 from ...gateway.gateway import Gateway
+from ...lazy import dataclass
 from ...results.answers import Answer, Copy
 from ...results.cache import Entry, Key, ResultCache
 from ...results.opening import Always, WantsArrow
@@ -155,7 +155,7 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
 def _why_not_now(context: Context) -> str:
     """Why a session may see something else than others do, or must run its queries."""
     transaction = context.connections.transactions.current
-    if not context.uses_result_cache:
+    if context.own_settings.get("result_cache") == "off":
         return "result_cache is off"
     if context.has_own_macros:
         return "the session has temporary views, macros or functions"
@@ -226,8 +226,8 @@ def _text_of(value: object) -> str | None:
 def _form(wants: WantsArrow | None) -> Hashable:
     """What tells kinds of readers apart. What one says to the columns is compared, too."""
     if isinstance(wants, Always):
-        return type(wants), tuple(wants.types), wants.is_exact
-    return getattr(wants, "__code__", type(wants))
+        return type(wants).__name__, tuple(wants.types), wants.is_exact
+    return getattr(wants, "__code__", type(wants).__name__)
 
 
 def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int]) -> set[int]:
