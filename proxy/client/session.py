@@ -13,7 +13,7 @@ import tempfile
 import time
 import weakref
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -351,13 +351,13 @@ class RemoteSession:
             raise self._broken("rows have come where there are none")
         return reply
 
-    def _read(self, *, skips_rows: bool = False) -> Any:
+    def _read(self, *, skips_rows: bool = False, read_rows: Callable[[bytes], Any] = json.loads) -> Any:
         """The next line. Raises errors.Error if it tells one, or if there is none."""
         try:
             line = self._wire.line()
             while skips_rows and line.startswith(b"["):
                 line = self._wire.line()
-            reply = json.loads(line)
+            reply = read_rows(line) if line.startswith(b"[") else json.loads(line)
         except OperationalError as error:
             self.close()
             error.outcome_known = False

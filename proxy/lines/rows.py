@@ -11,8 +11,12 @@ import json
 import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from datetime import date
 from decimal import Context, Decimal
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial
+from math import isfinite
+from operator import itemgetter
+from types import GenericAlias
 from typing import Any
 from uuid import UUID
 
@@ -25,18 +29,12 @@ from . import values
 Convert = Callable[[Any], Any]
 """Makes of a value that is not NULL another one."""
 
-_BETWEEN = "\x1f"
-"""Parts values while a batch is encoded. JSON has it escaped inside of strings, so it is never part of one."""
-
-_write_row = json.JSONEncoder(
-    ensure_ascii=False, allow_nan=False, check_circular=False, separators=(",", ":")
-).encode
-_write_flat = json.JSONEncoder(
-    ensure_ascii=False, allow_nan=False, check_circular=False, separators=(_BETWEEN, ":")
-).encode
-
 _NANOSECONDS = re.compile(r"\.\d{7}")
 _REMEMBERED_CHARACTERS = 10_000
+_LONG_LINE_BYTES = 32 << 10
+"""From here on it pays to load msgspec, which reads rows in a third of the time."""
+_PLAIN_SCALE = 6
+"""With more digits behind the point Python may write a decimal with an exponent."""
 
 _SMALL = frozenset({"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT", "UINTEGER"})
 _WIDE = frozenset({"BIGINT", "UBIGINT", "HUGEINT", "UHUGEINT"})
@@ -49,9 +47,22 @@ _TIMESTAMPS = frozenset(
         "TIMESTAMP", "TIMESTAMP_S", "TIMESTAMP_MS", "TIMESTAMP_NS", "TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS",
     }
 )  # fmt: skip
+_ZONED = frozenset({"TIME WITH TIME ZONE", "TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS"})
 _BINARY = frozenset({"BLOB", "GEOMETRY"})
+_WRITTEN_RIGHTLY = (_AS_THEY_ARE | _DATES | _TIMES | _TIMESTAMPS | _BINARY | {"UUID"}) - _ZONED
+"""Their values look as the protocol says when msgspec writes them. For the offset 0 it would write `Z`."""
 _NESTED = frozenset({"LIST", "ARRAY", "STRUCT", "TUPLE", "MAP", "VARIANT"})
 """As keys of a MAP they make Python's value of it a dict of two lists, since a dict cannot have them as keys."""
+
+_READ_AS: dict[str, type] = {
+    **dict.fromkeys(_WIDE, int),
+    **dict.fromkeys(_FLOATING, float),
+    **dict.fromkeys(_BINARY, bytes),
+    "DECIMAL": Decimal,
+    "DATE": date,
+    "UUID": UUID,
+}
+"""What msgspec makes as `_reader` does, or refuses. Of times it would round the nanoseconds."""
 
 _SCALARS = (
     _AS_THEY_ARE
@@ -69,8 +80,10 @@ class RowEncoder:
     """Writes rows of these columns."""
 
     def __init__(self, columns: Sequence[Column]) -> None:
+        from msgspec.json import Encoder  # Late: clients have no use for it.
+
         types = [parse_type(column.type) for column in columns]
-        self._is_flat = all(one.name in _SCALARS for one in types)
+        self._json = Encoder()
         self._convert = [
             (index, convert)
             for index, one in enumerate(types)
@@ -81,60 +94,66 @@ class RowEncoder:
 
     def lines(self, rows: Sequence[Row], rows_per_line: int = 1) -> bytes:
         """These rows: one a line, or arrays of up to so many."""
-        if not rows:
-            return b""
-        written = self._converted(rows)
-        try:
-            text = self._written(written, rows_per_line)
-        except ValueError:  # JSON has no NaN and no infinity.
-            columns = list(zip(*written, strict=True))
-            for index in self._floating:
-                columns[index] = tuple(None if one is None else values.double(one) for one in columns[index])
-            text = self._written(list(zip(*columns, strict=True)), rows_per_line)
-        return text.encode()
-
-    def _converted(self, rows: Sequence[Row]) -> Sequence[Row]:
-        """The rows with values that JSON has, but for floating point numbers."""
-        if not self._convert and not self._wide:
-            return rows
-        columns = list(zip(*rows, strict=True))
-        for index, convert in self._convert:
-            columns[index] = tuple([None if one is None else convert(one) for one in columns[index]])
-        changed = bool(self._convert)
-        for index in self._wide:
-            known = [one for one in columns[index] if one is not None]
-            if known and (max(known) > values.SAFE_INTEGER or min(known) < -values.SAFE_INTEGER):
-                columns[index] = tuple(None if one is None else values.integer(one) for one in columns[index])
-                changed = True
-        return list(zip(*columns, strict=True)) if changed else rows
-
-    def _written(self, rows: Sequence[Row], rows_per_line: int) -> str:
-        if rows_per_line > 1:
-            chunks = range(0, len(rows), rows_per_line)
-            return "".join(f"{_write_row(rows[start : start + rows_per_line])}\n" for start in chunks)
-        if self._is_flat:
-            # One call for all rows takes a third of the time of one for each (line-protocol.md, "Speed").
-            text = _write_flat(rows)[1:-1]
-            return text.replace(f"]{_BETWEEN}[", "]\n[").replace(_BETWEEN, ",") + "\n"
-        return "".join([f"{_write_row(row)}\n" for row in rows])
+        converts = [
+            *self._convert,
+            *((index, values.integer) for index in self._wide if not _are_safe(rows, index)),
+            *((index, values.double) for index in self._floating if not _are_finite(rows, index)),
+        ]
+        written = _converted(rows, converts) if converts else rows
+        if rows_per_line == 1:
+            return self._json.encode_lines(written)
+        starts = range(0, len(written), rows_per_line)
+        return self._json.encode_lines([written[start : start + rows_per_line] for start in starts])
 
 
 class RowDecoder:
     """Reads rows of these columns."""
 
     def __init__(self, columns: Sequence[Column]) -> None:
-        readers = [(index, _reader(parse_type(column.type))) for index, column in enumerate(columns)]
+        self._types = [parse_type(column.type) for column in columns]
+        readers = enumerate(map(_reader, self._types))
         self._convert = [(index, reader) for index, reader in readers if reader is not None]
+
+    def line(self, line: bytes) -> list[Row]:
+        """The rows of a line that is an array of them. Raises ValueError if it is none."""
+        if len(line) >= _LONG_LINE_BYTES:
+            from msgspec import DecodeError
+
+            with suppress(DecodeError):  # A text in the place of a number, or a date that Python has not.
+                rows = self._typed(line)
+                rest = [one for one in self._convert if self._types[one[0]].name not in _READ_AS]
+                return _converted(rows, rest) if rest else rows
+        return self.rows(json.loads(line))
+
+    @cached_property
+    def _typed(self) -> Callable[[bytes], list[Row]]:
+        from msgspec.json import Decoder
+
+        row = tuple(_READ_AS[one.name] | None if one.name in _READ_AS else Any for one in self._types)
+        return Decoder(GenericAlias(list, GenericAlias(tuple, row))).decode
 
     def rows(self, lines: Iterable[list[Any]]) -> list[Row]:
         """The rows of these arrays."""
-        rows = [tuple(line) for line in lines]
-        if not self._convert or not rows:
-            return rows
-        columns = list(zip(*rows, strict=True))
-        for index, convert in self._convert:
-            columns[index] = tuple([None if one is None else convert(one) for one in columns[index]])
-        return list(zip(*columns, strict=True))
+        return _converted(lines, self._convert) if self._convert else list(map(tuple, lines))
+
+
+def _converted(rows: Iterable[Sequence[Any]], converts: Iterable[tuple[int, Convert]]) -> list[Row]:
+    """The rows with other values in some columns."""
+    columns: list[Iterable[Any]] = list(zip(*rows, strict=True))
+    if columns:
+        for index, convert in converts:
+            columns[index] = [None if one is None else convert(one) for one in columns[index]]
+    return list(zip(*columns, strict=True))
+
+
+def _are_safe(rows: Sequence[Row], index: int) -> bool:
+    """Whether the integers of a column can all be JSON's numbers."""
+    return max(map(abs, filter(None, map(itemgetter(index), rows))), default=0) <= values.SAFE_INTEGER
+
+
+def _are_finite(rows: Sequence[Row], index: int) -> bool:
+    """The same for floating point numbers: JSON has no NaN and no infinity."""
+    return all(map(isfinite, filter(None, map(itemgetter(index), rows))))
 
 
 def row_encoder(columns: tuple[Column, ...]) -> RowEncoder:
@@ -163,19 +182,19 @@ def _remembered_decoder(columns: tuple[Column, ...]) -> RowDecoder:
 
 
 def _writer(kind: Type) -> Convert | None:
-    """What makes JSON's value of one of this type; None if it is one already."""
+    """What makes JSON's value of one of this type; None if it can be written as it is."""
     name, parts = kind.name, kind.parts
-    if name in _AS_THEY_ARE:
+    if name in _WRITTEN_RIGHTLY or (
+        name == "DECIMAL" and kind.numbers[1:] and kind.numbers[1] <= _PLAIN_SCALE
+    ):
         return None
     if name in _WIDE:
         return values.integer
     if name in _FLOATING:
         return values.double
-    if name in _DATES or name in _TIMES or name in _TIMESTAMPS:
+    if name in _ZONED:
         return values.moment
-    if name in _BINARY:
-        return values.blob
-    simple: dict[str, Convert] = {"DECIMAL": values.decimal, "UUID": str, "INTERVAL": values.interval}
+    simple: dict[str, Convert] = {"DECIMAL": values.decimal, "INTERVAL": values.interval}
     if name in simple:
         return simple[name]
     inner = [_writer(part) for part in parts]
@@ -253,9 +272,10 @@ def _read_moment(read: Callable[[str], Any], text: str) -> Any:
     """Python's value, or the text as it is if Python has none, such as for the year 10000 or nanoseconds."""
     if _NANOSECONDS.search(text):
         return text
-    with suppress(ValueError):
+    try:
         return read(text)
-    return text
+    except ValueError:
+        return text
 
 
 def _read_list(convert: Convert | None, value: list[Any]) -> list[Any]:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import math
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
 import pytest
 
@@ -41,6 +43,30 @@ def test_values_that_json_lacks_are_texts() -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("kind", "value", "text"),
+    [
+        ("DECIMAL(18,6)", Decimal("0E-6"), "0.000000"),
+        ("DECIMAL(18,7)", Decimal("0E-7"), "0.0000000"),
+        ("DECIMAL(38,0)", Decimal("-" + "9" * 38), "-" + "9" * 38),
+        ("HUGEINT", -(1 << 53), "-9007199254740992"),
+        ("FLOAT", -math.inf, "-Infinity"),
+        ("DATE", date(1, 2, 3), "0001-02-03"),
+        ("TIME", time(1, 2, 3, 400_000), "01:02:03.400000"),
+        ("TIMESTAMP", datetime.fromisoformat("0099-01-31 00:00:00"), "0099-01-31T00:00:00"),
+        ("TIMESTAMP WITH TIME ZONE", datetime(2026, 1, 31, tzinfo=UTC), "2026-01-31T00:00:00+00:00"),
+        ("TIME WITH TIME ZONE", time(1, tzinfo=UTC), "01:00:00+00:00"),
+        ("UUID", UUID(int=255), "00000000-0000-0000-0000-0000000000ff"),
+    ],
+)
+def test_a_value_has_the_text_that_the_protocol_says(kind: str, value: object, text: str) -> None:
+    rows = [(None, None), (value, [value])]
+    written = lines([kind, f"{kind}[]"], rows)
+    assert written == ["[null,null]", f'["{text}",["{text}"]]']
+    columns = [Column("a", kind), Column("b", f"{kind}[]")]
+    assert RowDecoder(columns).rows(map(json.loads, written)) == rows
+
+
 def test_a_map_is_pairs_and_a_union_says_what_it_is() -> None:
     types = ["MAP(INTEGER[], DATE)", "UNION(a DECIMAL(4,2), b VARCHAR)"]
     (line,) = lines(types, [({"key": [[1]], "value": [None]}, Decimal("1.50"))])
@@ -55,6 +81,34 @@ def test_a_moment_that_python_lacks_stays_the_text_that_it_is(kind: str, text: s
     columns = [Column("a", kind)]
     (line,) = RowEncoder(columns).lines([(text,)]).splitlines()
     assert RowDecoder(columns).rows([json.loads(line)]) == [(text,)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "usual", "odd"),
+    [
+        ("HUGEINT", 7, 1 << 100),
+        ("DOUBLE", 0.1 + 0.2, math.inf),
+        ("DOUBLE", -0.0, 5e-324),
+        ("DECIMAL(38,10)", Decimal("1.2000000000"), Decimal("-" + "9" * 28 + ".0000000001")),
+        ("DATE", date(2026, 1, 31), "0044-03-15 (BC)"),
+        ("TIMESTAMP_NS", datetime.fromisoformat("2026-01-31 01:02:03"), "2026-01-31 01:02:03.123456789"),
+        ("BLOB", b"\0\xff", b""),
+        ("UUID", UUID(int=255), None),
+        ("VARCHAR", "2026-01-31", "\0\u2028\U0001f986"),
+        ("STRUCT(a BIGINT, b DATE)", {"a": 1 << 60, "b": date(1, 1, 1)}, None),
+    ],
+)
+def test_long_lines_give_the_same_values(kind: str, usual: object, odd: object) -> None:
+    columns = [Column("a", kind), Column("b", "VARCHAR")]
+    for last in (usual, odd):
+        rows = [(usual, "x" * 40_000), (None, None), (last, "")]
+        assert repr(RowDecoder(columns).line(RowEncoder(columns).lines(rows, 3))) == repr(rows)
+
+
+@pytest.mark.parametrize("length", [1, 40_000])
+def test_a_line_that_is_cut_off_is_refused(length: int) -> None:
+    with pytest.raises(ValueError, match="Unterminated"):
+        RowDecoder([Column("a", "VARCHAR")]).line(b'[["' + b"x" * length)
 
 
 def test_no_rows_are_no_lines() -> None:
