@@ -254,15 +254,6 @@ BUILT_IN = {rule.key: rule for rule in (*OF_CLUSTERS, *OF_ALL)}
 _OF_ROWS = frozenset({"shard_skew"})
 
 
-def is_moot(rule: AlertRule, *, has_archive: bool, is_standby: bool) -> bool:
-    """Whether it is a built-in one about something that the database does not have, and so cannot be true."""
-    if rule != BUILT_IN.get(rule.key):
-        return False
-    if "duckraft.archive" in rule.condition:
-        return not has_archive
-    return "duckraft.standby" in rule.condition and not is_standby
-
-
 def of_standby(rules: AlertRules) -> AlertRules:
     """Those that are about a standby itself. Its source looks at the others, and nobody is to be told twice."""
     kept = tuple(rule for rule in rules.defined if rule.key in BUILT_IN.keys() - _OF_ROWS)
