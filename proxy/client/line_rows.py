@@ -137,7 +137,7 @@ class LineRows:
             self._fetch({"rows_per_line": MAX_ROWS_PER_LINE})
         line = self._line(skips_rows=skips_rows)
         if not isinstance(line, dict):
-            self._ready, self._next = self._ready[self._next :] + self._decoder.rows(line), 0
+            self._ready, self._next = self._ready[self._next :] + line, 0
         elif isinstance(line.get("end"), dict) and line["end"].get("held"):
             self._is_held = True
             session.transaction_state = str(line["end"]["transaction"])
@@ -159,7 +159,7 @@ class LineRows:
     def _line(self, *, skips_rows: bool = False) -> Any:
         self._check_is_current()
         try:
-            return self._session._read(skips_rows=skips_rows)
+            return self._session._read(skips_rows=skips_rows, read_rows=self._decoder.line)
         except Error:
             self._is_over = True
             raise
