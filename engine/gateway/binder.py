@@ -5,14 +5,19 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from typing import Any
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
 
 from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
 from ..planner.binder import Function
+from ..planner.estimates import Counted, Estimate, Estimates
 from ..sql.parameters import parameters_in
 from ..storage import duck, interruption
 from ..types import Column, Parameters
+
+if TYPE_CHECKING:
+    from ..planner.planner import Planned
 
 _PLACES = frozenset({"query_location", "query_location_length", "location"})
 
@@ -60,7 +65,7 @@ class GatewayBinder:
     connection: gives the one to ask; a session does not keep the same for its whole life. trying: gives the one for
     queries that may not bind, which would end the transaction that it is in. is_collated: as the planner
     asks it. definitions: the macros that there are, among others; another object when any of them has changed.
-    has_more: whether there may be functions that did not come with DuckDB.
+    has_more: whether there may be functions that did not come with DuckDB. estimates: what the database has learned.
     """
 
     def __init__(
@@ -70,7 +75,11 @@ class GatewayBinder:
         is_collated: Callable[[Table], bool],
         definitions: Callable[[], object],
         has_more: Callable[[], bool],
+        estimates: Estimates,
     ) -> None:
+        self._estimate: Estimate | None = None
+        """The last one inside `given` that running the statement may correct."""
+        self._estimates = estimates
         self._connection = connection
         self._trying = trying
         self.is_collated = is_collated
@@ -95,11 +104,17 @@ class GatewayBinder:
     @contextmanager
     def given(self, parameters: Parameters) -> Iterator[GatewayBinder]:
         """This binder, which inside knows the values of a statement's parameters, and so their types."""
-        self._parameters = parameters
+        self._parameters, self._estimate = parameters, None
         try:
             yield self
         finally:
             self._parameters = None
+
+    def noted(self, planned: Planned) -> Planned:
+        """What was planned inside `given`, with the estimate that running it may correct."""
+        if self._estimate is None:
+            return planned
+        return replace(planned, plan=replace(planned.plan, estimate=self._estimate))
 
     def forget_functions(self) -> None:
         """Ask for the functions anew the next time: a macro may have come or gone."""
@@ -134,10 +149,14 @@ class GatewayBinder:
             tree == anew or _renamed(tree, self._first_names()) == _renamed(anew, self._first_names())
         )
 
-    def estimated_rows(self, sql: str) -> int | None:
-        """About how many rows a query gives; None if DuckDB cannot say."""
+    def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
+        """About how many rows a query gives; None if DuckDB cannot say. counted: as the planner's `Binder` has it."""
         rows = _unless_wrong(lambda: self._try(f"EXPLAIN (FORMAT json) {sql}"))
-        return None if rows is None else _estimate(json.loads(rows[0][1])[0])
+        guess = None if rows is None else _estimate(json.loads(rows[0][1])[0])
+        if guess is None or counted is None:
+            return guess
+        self._estimate = self._estimates.of(sql, "groups" if " GROUP BY " in sql else "rows", counted, guess)
+        return round(self._estimate.rows)
 
     def _tree(self, sql: str) -> Any:
         question = "SELECT system.main.json_serialize_sql(?::VARCHAR)"

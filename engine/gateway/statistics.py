@@ -16,6 +16,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..catalog.model import Table, UniqueKey
+from ..planner.estimates import Estimates
 from ..planner.statistics import Bounds, ShardBounds
 from ..shards.definitions import estimated_rows
 from ..shards.names import shard_table
@@ -44,6 +45,7 @@ class ShardStatistics:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
+        self.estimates = Estimates()
         self.shown_version: int | None = None
         """The version of the catalog whose tables the view `duckraft.statistics` shows."""
         self._lock = threading.Lock()

@@ -12,6 +12,7 @@ from .analysis import TableRef
 from .binder import Binder
 from .block import Block, function_name
 from .conditions import has_column
+from .estimates import Counted
 from .mergeable import needs_rows, plain_call
 
 
@@ -124,6 +125,16 @@ def _group_expression(item: exp.Expr, block: Block) -> exp.Expr:
 def _unaliased(projection: exp.Expr) -> exp.Expr:
     plain: exp.Expr = projection.unalias()
     return plain
+
+
+def counted_in(select: exp.Select, grouping: Grouping) -> Counted | None:
+    """Where running a statement shows how many groups, or else rows, one of its blocks has; None if nowhere."""
+    parts = {name for name, part in select.args.items() if part}
+    if select.parent is not None or parts & {"distinct", "qualify"} or select.find(exp.Explode, exp.Unnest):
+        return None
+    if not parts & {"having", "limit", "offset"}:
+        return Counted.RESULT
+    return Counted.PROFILE if grouping.groups else None
 
 
 def not_mergeable(grouping: Grouping) -> str | None:

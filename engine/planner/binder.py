@@ -8,6 +8,7 @@ from typing import Protocol
 from ..catalog.model import Table
 from ..lazy import dataclass
 from ..types import Column
+from .estimates import Counted
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +41,9 @@ class Binder(Protocol):
         """Whether a column of the table has a collation."""
         ...
 
-    def estimated_rows(self, sql: str) -> int | None:
-        """About how many rows a query gives; None if DuckDB cannot say."""
+    def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
+        """About how many rows a query gives; None if DuckDB cannot say.
+
+        counted: where running the statement shows how many there are, if it does: the answer learns from that.
+        """
         ...

@@ -145,6 +145,13 @@ class PlanCache:
                 _put(self._lookups, text, (catalog.version, found), self._capacity)
         return found
 
+    def forget(self, question: str) -> None:
+        """Drop the plans that were chosen by an estimate which has proved wrong."""
+        with self._lock:
+            for key, plan in list(self._plans.items()):
+                if any(estimate.question == question for estimate in plan.estimates()):
+                    del self._plans[key]
+
     def clear(self) -> None:
         """Forget everything."""
         with self._lock:

@@ -69,7 +69,8 @@ class Costs:
 
     rows: of the result, or changed. planning_ms, execution_ms: time that went by. fragments: by the name of a fragment,
     the cost by shard. together: fragments that could not be told apart; the first of them has the cost of all. merge:
-    what was not done for a fragment; None if nobody counted.
+    what was not done for a fragment; None if nobody counted. groups: that the query made last, before it filtered,
+    sorted or cut them; None if it made none, or nobody counted.
     """
 
     rows: int
@@ -78,6 +79,7 @@ class Costs:
     fragments: Mapping[str, Mapping[int, Cost]] = field(default_factory=dict)
     together: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     merge: Cost | None = None
+    groups: int | None = None
 
     def work_ms(self) -> float:
         """The work of all threads on all parts."""

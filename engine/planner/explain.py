@@ -40,6 +40,7 @@ def explain(
     nodes: why it is these nodes that read, where others could. shard_of: what a shard of the database is called.
     """
     lines = [TIERS[plan.tier], f"  reason: {plan.reason}", *_total_lines(costs)]
+    lines += [f"  learned: {one}" for one in _learned(plan)]
     if nodes is not None:
         lines.append(f"  nodes: {_nodes_of(plan, node_of)} ({nodes})")
     if plan.tier is Tier.ROUTE:
@@ -76,6 +77,8 @@ def values_of(
 ) -> Values:
     """The plan of a query as plain values. See `explain`."""
     values: Values = {"tier": str(plan.tier), "reason": plan.reason, **_total_values(costs)}
+    if learned := _learned(plan):
+        values["learned"] = learned
     if nodes is not None:
         values["nodes"] = nodes
     if plan.tier is Tier.ROUTE:
@@ -120,6 +123,11 @@ def _nodes_of(plan: Plan, node_of: NodeOf) -> str:
         else f"{node} reads reference tables"
         for node, places in sorted(read.items())
     )
+
+
+def _learned(plan: Plan) -> list[str]:
+    """The estimates that earlier runs have corrected."""
+    return [one.describe() for one in plan.estimates() if one.rows != one.guess]
 
 
 def _total_lines(costs: Costs | None) -> list[str]:

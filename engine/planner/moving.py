@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from enum import StrEnum
-from math import ceil
+from math import ceil, prod
 
 from sqlglot import exp
 
@@ -23,6 +23,7 @@ from ..types import Column, quote_identifier
 from .analysis import TableRef
 from .colocation import keys_meet
 from .conditions import Link, correlations
+from .estimates import Counted, Estimate
 from .filters import own_filters, selectivity
 from .gather import mentioned_names, needed_columns
 from .parsing import DIALECT
@@ -121,10 +122,7 @@ class Leavings:
 
     def rows(self, ref: TableRef) -> float:
         """About how many rows of a reference its own conditions leave."""
-        share = 1.0
-        for condition in self._filters[ref]:
-            share *= selectivity(condition)
-        return self._all_rows(ref) * share
+        return self._estimate(ref).rows
 
     def shards(self, ref: TableRef) -> tuple[int, ...]:
         """The shards that are read; one at least, for the columns."""
@@ -153,6 +151,13 @@ class Leavings:
         leaving = [self.leaving(ref, "", 1) for ref in refs if not self.moving.is_here(ref.table)]
         return sum(each.bytes + each.before for each in leaving)
 
+    def _estimate(self, ref: TableRef, select: str = "") -> Estimate:
+        """Of the rows that its own conditions leave. select: what is taken of them, if that makes them fewer."""
+        share = prod(map(selectivity, self._filters[ref]))
+        question = f"{select}FROM {'.'.join(ref.table.key)} WHERE {self._where(ref)}"
+        estimates, guess = self.moving.statistics.estimates, self._all_rows(ref) * share
+        return estimates.of(question, f"rows of {ref.name}", Counted.STREAM, guess)
+
     def _all_rows(self, ref: TableRef) -> int:
         return sum(self.moving.statistics.rows(ref.table, shard) for shard in self.shards(ref))
 
@@ -160,14 +165,16 @@ class Leavings:
         """Without a reduction."""
         columns = needed_columns(ref.table, self._mentioned)
         where = self._where(ref)
+        is_distinct = _is_asked_for_keys(ref, columns)
         pieces = (
-            f"SELECT {'DISTINCT ' if _is_asked_for_keys(ref, columns) else ''}{columns} FROM ",
+            f"SELECT {'DISTINCT ' if is_distinct else ''}{columns} FROM ",
             TableSlot(ref.table),
             f" AS {quote_identifier(ref.name)}" + (f" WHERE {where}" if where else ""),
         )
         route = self.routes[ref]
-        fragment = Fragment(name, pieces, self.shards(ref), (route,), route.reason)
-        rows = self.rows(ref)
+        estimate = self._estimate(ref, f"SELECT DISTINCT {columns} " if is_distinct else "")
+        fragment = Fragment(name, pieces, self.shards(ref), (route,), route.reason, estimate=estimate)
+        rows = estimate.rows
         whole = sum(self.moving.statistics.bytes(ref.table, shard) for shard in self.shards(ref))
         taken = whole * _share_of_width(ref, columns) * rows / max(1, self._all_rows(ref))
         return Leaving(fragment, ceil(rows), ceil(taken))
@@ -214,8 +221,12 @@ class Leavings:
             )
             keys = ("SELECT k FROM ", MoveSlot(move))
         pieces = (*plain.fragment.pieces, *_among(link, keys, is_first=not self._filters[target]))
-        fragment = replace(plain.fragment, pieces=pieces)
-        return Leaving(fragment, ceil(plain.rows * share), ceil(plain.bytes * share), before)
+        question = f"{self._estimate(target).question} AND {link.text} {self._estimate(source).question}"
+        what = f"rows of {target.name} with a partner in {source.name}"
+        estimate = self.moving.statistics.estimates.of(question, what, Counted.STREAM, plain.rows * share)
+        fragment = replace(plain.fragment, pieces=pieces, estimate=estimate)
+        size = plain.bytes * estimate.rows / max(1, plain.rows)
+        return Leaving(fragment, ceil(estimate.rows), ceil(size), before)
 
     def _keys(self, link: Link) -> tuple[tuple[Piece, ...], float]:
         """The query of the keys that a link's source has, and about how many of its rows give them."""

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 from ..catalog.model import Table, UniqueKey
 from ..lazy import dataclass
+from .estimates import Estimates
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +40,11 @@ class ShardBounds:
 
 class Statistics(Protocol):
     """How much each shard of a table holds. shard: its number among the table's own; 0 for a reference table."""
+
+    @property
+    def estimates(self) -> Estimates:
+        """What was learned about the rows that conditions leave."""
+        ...
 
     def rows(self, table: Table, shard: int) -> int:
         """About how many rows the shard has: deleted ones may still count."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from itertools import chain
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from ..lazy import dataclass
@@ -26,6 +26,10 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 _POINTER_BYTES = 8
+_ROW_BYTES = 64
+_VALUE_BYTES = 56
+_LARGE_VALUE_BYTES = 128
+"""What Python takes at most for a row, for a value in it, and for one of a DECIMAL or a UUID."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,9 +93,10 @@ class Copy:
         """These values have come."""
         if not rows or not self.is_whole:
             return
-        self._size_bytes += len(rows) * (sys.getsizeof(rows[0]) + _POINTER_BYTES)
-        if self._size_bytes <= self._most_bytes:  # Millions of rows are not looked at.
-            self._size_bytes += sum(map(sys.getsizeof, chain.from_iterable(rows)))
+        self._size_bytes += len(rows) * _ROW_BYTES
+        for at, column in enumerate(self._as_read):
+            if self._size_bytes <= self._most_bytes:  # Millions of rows are not looked at.
+                self._size_bytes += _bytes_of(rows, at, column.type)
         self.is_whole = self._size_bytes <= self._most_bytes and are_exact(self._as_read, rows)
         if self.is_whole:
             self._rows += rows
@@ -127,6 +132,13 @@ class Copy:
     def _made(self, answer: Answer) -> None:
         self.answer = answer
         self._keep(answer)
+
+
+def _bytes_of(rows: Sequence[Row], at: int, kind: str) -> int:
+    """At most how many the values of a column take."""
+    if kind in ("VARCHAR", "BLOB"):
+        return sum(map(sys.getsizeof, map(itemgetter(at), rows))) + len(rows) * _POINTER_BYTES
+    return len(rows) * (_LARGE_VALUE_BYTES if kind.startswith(("DECIMAL", "UUID")) else _VALUE_BYTES)
 
 
 def _wished(wants: WantsArrow | None, columns: Sequence[Column]) -> bool | tuple[str, ...]:

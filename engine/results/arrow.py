@@ -58,6 +58,11 @@ class ArrowRows:
         self._close = close
         self._ahead: deque[pa.RecordBatch] = deque()
 
+    @property
+    def rows_ahead(self) -> int:
+        """How many were read ahead, and not given out yet."""
+        return sum(batch.num_rows for batch in self._ahead)
+
     def pass_through(
         self, passing: Callable[[pa.Schema, Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
     ) -> None:
@@ -76,7 +81,7 @@ class ArrowRows:
 
     def keep(self, count: int) -> bool:
         """Read at least `count` rows ahead. Returns whether that was all. Raises errors.Error."""
-        rows = sum(batch.num_rows for batch in self._ahead)
+        rows = self.rows_ahead
         while rows < count:
             batch = next(self._batches, None)
             if batch is None:

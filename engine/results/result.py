@@ -79,6 +79,8 @@ class Result:
         """Told of an error that comes while rows are fetched."""
         self.on_last_row: Callable[[], None] | None = None
         """Called when all rows have left the connection on which they waited, before that runs anything else."""
+        self.on_counted: Callable[[int], None] | None = None
+        """Told how many rows there were, if the last one is read."""
         self.again: Callable[[Sequence[str]], Result] | None = None
         """Runs the query once more, of which no row was read, for Arrow. Takes what `arrow_types` has."""
         self.query = ""
@@ -104,6 +106,7 @@ class Result:
         self._on_close = on_close
         self._interrupt = interrupt
         self._before_rows: Callable[[], None] | None = None
+        self._count = 0
         self._copy: Copy | None = None
         self._failure: Error | None = None
         self._closed = False
@@ -205,8 +208,7 @@ class Result:
         except BaseException:
             self._give_up()
             raise
-        if self.execution is not None:
-            self.execution.rows += len(next(iter(taken.values())) if isinstance(taken, dict) else taken)
+        self._note_rows(len(next(iter(taken.values())) if isinstance(taken, dict) else taken))
         self._finish()
         return taken
 
@@ -361,8 +363,7 @@ class Result:
         self.again = None  # The rows that were read must not come again.
         fetch = source.fetchall if size is None else partial(source.fetchmany, size)
         rows: list[Row] = self._ending(lambda: duck.guarded(fetch, self._text))
-        if self.execution is not None:
-            self.execution.rows += len(rows)
+        self._note_rows(len(rows))
         if self._copy is not None:
             self._copy.add(rows)
         # DuckDB gives fewer rows than it is asked for only at the end: one question less for a small result.
@@ -462,9 +463,15 @@ class Result:
         batch = self._for_reader(lambda: self._ending(lambda: rows.read(size)))
         if batch is None:
             self._finish()
-        elif self.execution is not None:
-            self.execution.rows += batch.num_rows
+        else:
+            self._note_rows(batch.num_rows)
         return batch
+
+    def _note_rows(self, count: int) -> None:
+        """So many more have left where they waited."""
+        self._count += count
+        if self.execution is not None:
+            self.execution.rows += count
 
     def _give_up(self) -> None:
         """No more rows are wanted from where they wait."""
@@ -477,6 +484,8 @@ class Result:
         """The last row has come."""
         if self._copy is not None:
             self._copy.end()
+        if self.on_counted is not None:
+            self.on_counted(self._count + (0 if self._arrow is None else self._arrow.rows_ahead))
         if self.on_last_row is not None:
             self.on_last_row()
         self._end()

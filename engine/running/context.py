@@ -91,9 +91,9 @@ class Context:
             self.collations.has,
             lambda: gateway.catalog.definitions,
             self._has_more_functions,
+            gateway.statistics.estimates,
         )
-        self.bound_plans: dict[str, Plan] = {}
-        """Plans of which DuckDB was found to take the texts, by their queries."""
+        self.bound_plans: dict[str, Plan] = {}  # Those of which DuckDB was found to take the texts, by query.
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False
         self._has_own_state = False

@@ -30,6 +30,7 @@ from ..system_tables.filling import fill_system_tables
 from ..types import Column, Parameters, Row
 from . import prepared
 from .context import Context
+from .reading.learning import learn_from_costs
 from .reading.queries import plan_anew, shards_read, shared_plan, stream
 from .reading.row_numbers import with_rowids
 
@@ -132,6 +133,9 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     if parts.analyze:
         with part_of_statement(parts.body_start):
             costs = _run_query(context, plan, body, parameters, planning_ms, spread)
+        learn_from_costs(
+            context, plan, costs, is_streamed=context.binding == "streamed" or spread is not None
+        )
     node_of = context.gateway.node_of if spread is None else spread.node_of
     values = values_of(plan, body, node_of, costs, nodes)
     lines = explain(plan, body, node_of, costs, nodes)

@@ -50,7 +50,9 @@ def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, ex
     found = _Attribution(plan)
     found.walk(root)
     merge = replace(root.own, work_ms=root.total.work_ms - found.work_ms, scanned=None)
-    return Costs(root.own.rows, planning_ms, execution_ms, found.fragments, found.together, merge)
+    return Costs(
+        root.own.rows, planning_ms, execution_ms, found.fragments, found.together, merge, _groups(root)
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +151,15 @@ class _Attribution:
             for fragment in self._all
             if len(fragment.shards) == branches
         )
+
+
+def _groups(operator: _Operator) -> int | None:
+    """How many groups a query has made last; None if it may have stopped before it had counted them all."""
+    is_cut = False
+    while len(operator.children) == 1 and not operator.kind.endswith("GROUP_BY"):
+        is_cut = "LIMIT" in operator.kind or (is_cut and operator.kind != "ORDER_BY")
+        operator = operator.children[0]
+    return operator.own.rows if operator.kind.endswith("GROUP_BY") and not is_cut else None
 
 
 def _tables_of(fragment: Fragment, shard: int) -> frozenset[str]:

@@ -25,6 +25,7 @@ from ...system_tables.filling import fill_system_tables
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
+from .learning import learn_from_run
 from .memory import make_room
 from .own_rows import seeing_own
 from .readers import NODES, spread_of
@@ -355,6 +356,7 @@ def _planned(
     statistics = gateway.statistics if prune else None
     with context.binder.given(parameters) as binder:
         planned = plan_query(sql, parameters, gateway.catalog, binder, allow, _moving(context), statistics)
+        planned = binder.noted(planned)
     if planned.shape is not None and context.plans_are_shared:
         context.plans.keep(sql, planned.shape)
     return planned
@@ -405,10 +407,10 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
         with at_position(None):
             plan, spread, _ = shared_plan(context, plan, sql, parameters)
             if spread is None and (context.binding != "streamed" or not plan.fragments()):
-                return _run_attached(context, plan, sql, parameters)
+                return learn_from_run(context, plan, _run_attached(context, plan, sql, parameters))
             from . import streamed
 
-            return streamed.start(
+            result = streamed.start(
                 context.connections,
                 plan,
                 parameters,
@@ -417,6 +419,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
                 context.wants_arrow,
                 spread,
             )
+            return learn_from_run(context, plan, result)
     except (ProgrammingError, DataError, IntegrityError) as error:
         if plan.tier is Tier.ROUTE and not isinstance(error, ProgrammingError):
             raise

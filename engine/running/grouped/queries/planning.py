@@ -6,7 +6,7 @@ Leaves to others: how a plan is made (`planner`), running it (`reading.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -50,9 +50,9 @@ class GroupPlan:
         """
         return (*self.groups, "")[0 if place == REFERENCE_SHARD else place]
 
-    def fragments(self) -> Iterator[Fragment]:
+    def fragments(self) -> list[Fragment]:
         """Those of the plan, and those whose rows are moved to them."""
-        return _all(self.plan.fragments())
+        return self.plan.all_fragments()
 
     def places(self) -> set[int]:
         """Where they are read."""
@@ -97,6 +97,7 @@ def plan_over(
         if planned.plan.tier is Tier.ROUTE and _reads_here(groups, planned.plan):
             # What each group has a copy of is not here.
             planned = plan_query(sql, parameters, catalog, binder, allowed - {Tier.ROUTE}, moving)
+        planned = binder.noted(planned)
     plan = planned.plan
     if plan.tier is Tier.GATHER and not plan.routes:
         raise NotSupportedError(
@@ -131,9 +132,3 @@ def _is_here(groups: Sequence[str], table: Table) -> bool:
 
 def _reads_here(groups: Sequence[str], plan: Plan) -> bool:
     return plan.reads_more or any(_is_here(groups, route.table) for route in plan.routes)
-
-
-def _all(fragments: Iterable[Fragment]) -> Iterator[Fragment]:
-    for fragment in fragments:
-        yield fragment
-        yield from _all(move.source for move in fragment.moves())

@@ -16,6 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ....errors import DataError, Error, OperationalError, ProgrammingError
+from ....gateway.recording import recording
 from ....planner.spreading import bytes_read
 from ....planner.tier import Tier
 from ....results.opening import exactly
@@ -28,6 +29,7 @@ from ...context import Context
 from ...explaining import check_binds
 from ...holding import is_refusal
 from ...reading import streamed
+from ...reading.learning import learn_from_run
 from ..connections import replicas
 from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions, is_loss
@@ -177,7 +179,8 @@ def _first_rows(
     while True:
         began_s, left = time.monotonic(), left - 1
         try:
-            return run_plan(context, sessions, planned, sql, parameters)
+            with recording():  # For the estimates.
+                return run_plan(context, sessions, planned, sql, parameters)
         except Error as error:
             has_waited = (
                 is_refusal(error)
@@ -238,7 +241,7 @@ def _start(
 ) -> Result:
     reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
     try:
-        return streamed.start(
+        result = streamed.start(
             context.connections,
             planned.plan,
             parameters,
@@ -251,6 +254,7 @@ def _start(
     except BaseException:
         reads.close()
         raise
+    return learn_from_run(context, planned.plan, result)
 
 
 def passed_on(result: Result) -> Result:

@@ -65,6 +65,7 @@ class GroupStatistics:
         self._version = gateway.catalog.version
         self._sessions = sessions
         self._groups = groups
+        self.estimates = gateway.statistics.estimates
 
     def rows(self, table: Table, shard: int) -> int:
         """About how many rows a group has."""

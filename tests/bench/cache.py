@@ -1,0 +1,87 @@
+"""What the result cache saves and costs, and what a plan gains by what its first run has counted."""
+
+from __future__ import annotations
+
+import statistics
+import time
+from collections.abc import Callable
+from functools import partial
+
+import click
+
+from duckraft.engine.database import Database
+from duckraft.engine.planner.estimates import Estimates
+from duckraft.engine.session import Session
+
+from .measure import take_turns
+
+KEPT = {
+    "a sum by group": "SELECT kind, sum(v) FROM t GROUP BY kind",
+    "a row by its key": "SELECT v FROM t WHERE id = 7",
+    "10,000 rows": "SELECT id, v FROM t WHERE id < 10000",
+}
+LEARNING = {
+    "few groups of an expression": ("auto", "SELECT v % 7, sum(id), avg(v) FROM t GROUP BY 1"),
+    "a streamed join": (
+        "streamed",
+        "SELECT a.id, b.id FROM t a JOIN t b ON a.v = b.v WHERE a.kind = 0 AND b.kind > 0",
+    ),
+}
+
+
+def run(shards: int, rows: int, runs: int) -> None:
+    """Print medians of the time and of the processor time, in ms."""
+    with Database.open(shards=shards) as database:
+        session = database.session()
+        session.execute("CREATE TABLE t (id BIGINT, v BIGINT, kind INTEGER) SHARD BY HASH (id)")
+        session.execute(f"INSERT INTO t SELECT i, i + 1, i % 10000 = 0 FROM range({rows}) r(i)")
+        click.echo(f"{rows:,} rows in {shards} shards, medians of {runs} runs: ms (ms of processor time)\n")
+        for name, sql in KEPT.items():
+            _show(name, _with_and_without(database, sql), runs)
+        session.execute("RESET result_cache_size")
+        for name, (binding, sql) in LEARNING.items():
+            session.execute(f"SET duckraft_binding = '{binding}'")
+            _show(name, _first_and_second(session, sql), runs)
+
+
+def _rows(session: Session, sql: str) -> None:
+    session.execute(sql).fetchall()
+
+
+def _with_and_without(database: Database, sql: str) -> dict[str, Callable[[], None]]:
+    on, off = database.session(), database.session()
+    on.execute("SET result_cache_size = '256MB'")
+    off.execute("SET result_cache = off")
+    cache = database.gateway.result_cache
+    assert cache is not None
+
+    def miss() -> None:
+        size_bytes = cache.size_bytes
+        cache.resize(0)
+        cache.resize(size_bytes)
+        _rows(on, sql)
+
+    return {"off": partial(_rows, off, sql), "miss": miss, "hit": partial(_rows, on, sql)}
+
+
+def _first_and_second(session: Session, sql: str) -> dict[str, Callable[[], None]]:
+    """Both are planned each time."""
+    known, learned = session.database.gateway.statistics, Estimates()
+
+    def planned_with(estimates: Callable[[], Estimates]) -> None:
+        known.estimates = estimates()
+        session.database.plans.clear()
+        with session.database.session() as anew:
+            anew.context.binding = session.context.binding
+            _rows(anew, sql)
+
+    return {"first plan": partial(planned_with, Estimates), "second": partial(planned_with, lambda: learned)}
+
+
+def _show(name: str, contenders: dict[str, Callable[[], None]], runs: int) -> None:
+    wall, processor = take_turns(contenders, runs), take_turns(contenders, runs, time.process_time)
+    figures = (
+        f"{one} {statistics.median(wall[one]) * 1000:.2f} ({statistics.median(processor[one]) * 1000:.2f})"
+        for one in contenders
+    )
+    click.echo(f"{name:<28}  {'   '.join(figures)}")
