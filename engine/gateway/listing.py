@@ -17,6 +17,7 @@ from ..shards.elsewhere import empty_table
 from ..shards.names import shard_table
 from ..sql.lexer import Kind, Lexeme, significant
 from ..sql.names import name_at
+from ..sql.remembering import by_text
 from ..sql.sequences import at_gateway_sql
 from ..types import quote_identifier, quote_string
 from .gateway import Gateway
@@ -38,7 +39,7 @@ _STORAGE = {
 
 def listing_sql(gateway: Gateway, sql: str) -> str | None:
     """The statement for the gateway in the place of one that would show its view; None for every other statement."""
-    if _MENTIONED.search(sql) is None:
+    if not _may_list(sql):
         return None
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes[:3]]
@@ -55,6 +56,22 @@ def listing_sql(gateway: Gateway, sql: str) -> str | None:
     return "".join(pieces) + sql[position:] if pieces else None
 
 
+@by_text
+def _may_list(sql: str) -> bool:
+    """Whether a text has one of the words, other than the DESC of an order."""
+    if _MENTIONED.search(sql) is None:
+        return False
+    lexemes = significant(sql)
+    return any(
+        lexeme.upper in _OF_A_TABLE or lexeme.upper in _STORAGE or _begins_description(lexemes, index)
+        for index, lexeme in enumerate(lexemes)
+    )
+
+
+def _begins_description(lexemes: list[Lexeme], index: int) -> bool:
+    return lexemes[index].upper in _DESCRIBES and (index == 0 or lexemes[index - 1].text == "(")
+
+
 def _schema_or_database(gateway: Gateway, name: Lexeme) -> str:
     """A schema of this database, or else what DuckDB takes the name for."""
     quoted = quote_identifier(name.identifier)
@@ -63,7 +80,7 @@ def _schema_or_database(gateway: Gateway, name: Lexeme) -> str:
 
 def _described(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int, int, str] | None:
     """The span of `DESCRIBE name`, a statement or a subquery, and the same about its shard."""
-    if lexemes[index].upper not in _DESCRIBES or not (index == 0 or lexemes[index - 1].text == "("):
+    if not _begins_description(lexemes, index):
         return None
     start = index + 2 if index + 1 < len(lexemes) and lexemes[index + 1].upper == "TABLE" else index + 1
     found = name_at(lexemes, start)

@@ -8,6 +8,7 @@ one more relation. How a fragment binds, inlined over attached files or streamed
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import field
 from enum import StrEnum
 
 from ..catalog.model import REFERENCE_SHARD, Table
@@ -180,6 +181,8 @@ class Plan:
     merge: tuple[str | FragmentSlot, ...] = ()
     names: tuple[str, ...] | None = None
     reads_more: bool = False
+    bound: dict[str, str] = field(default_factory=dict, init=False, repr=False, compare=False)
+    """By binding, the one query that it has made of this plan: a plan that is kept is run many times."""
 
     @property
     def left_out(self) -> tuple[tuple[int, int], ...]:

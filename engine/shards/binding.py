@@ -38,7 +38,9 @@ be taken for that of a shard."""
 
 def attached_sql(plan: Plan) -> str:
     """The whole plan as one query over attached shards."""
-    return plan.merge_sql(lambda fragment: f"({union_of(fragment)})")
+    if "attached" not in plan.bound:
+        plan.bound["attached"] = plan.merge_sql(lambda fragment: f"({union_of(fragment)})")
+    return plan.bound["attached"]
 
 
 def union_of(fragment: Fragment) -> str:

@@ -16,6 +16,7 @@ from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .locking import may_lock_rows
 from .names import name_at
+from .remembering import by_text
 from .within import changes_within
 
 
@@ -208,6 +209,7 @@ def begins_as_write(text: str) -> bool:
     return _CHANGE.match(text) is not None
 
 
+@by_text
 def classify(text: str) -> Classified:
     """The kind of the one statement in `text`."""
     lexemes = significant(text)

@@ -18,6 +18,7 @@ from ..errors import Error, ProgrammingError
 from ..lazy import dataclass
 from . import chains, doubling
 from .lexer import Kind, Lexeme, significant
+from .remembering import by_text
 
 MAX_PARENTHESES = 500
 """Open at a time."""
@@ -41,11 +42,8 @@ def check(text: str, parse: Callable[[str], object]) -> None:
     parse: raises errors.Error for a text that is no statement. Raises that, and ProgrammingError 54001 for a statement
     that nests too deep.
     """
-    if text.count("(") > MAX_PARENTHESES or text.count("+") + text.count("-") > MAX_SIGNS:
-        _check_depth(significant(text))
-    chains.check(text)
-    doubling.check(text)
-    if len(_WITH.findall(text)) > 1:
+    may_nest = _check_lexemes(text)
+    if may_nest:
         for begin, end in _tables_with_tables(text):
             try:
                 parse(text[begin:end])
@@ -53,6 +51,16 @@ def check(text: str, parse: Callable[[str], object]) -> None:
                 if error.position is not None:
                     error.position += begin
                 raise
+
+
+@by_text
+def _check_lexemes(text: str) -> bool:
+    """Refuse what its lexemes show to be too much. Returns whether it may have a WITH in another."""
+    if text.count("(") > MAX_PARENTHESES or text.count("+") + text.count("-") > MAX_SIGNS:
+        _check_depth(significant(text))
+    chains.check(text)
+    doubling.check(text)
+    return len(_WITH.findall(text)) > 1
 
 
 def _check_depth(lexemes: list[Lexeme]) -> None:

@@ -12,6 +12,7 @@ import re
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from .lexer import Kind, scan
+from .remembering import by_text
 
 _ONE = re.compile(r"""(?:[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
 """Most texts of one statement: they are told without lexemes, of which a long INSERT has many."""
@@ -46,6 +47,7 @@ class Script:
         return (*self.statements, StatementText(self.rest, self.rest_start, self.rest_line))
 
 
+@by_text
 def split_script(text: str) -> Script:
     """Cut `text` at its top-level semicolons."""
     statements: list[StatementText] = []

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from ..sql.remembering import by_text
 from ..storage import duck
 from . import shards
 
@@ -26,8 +27,12 @@ _MENTIONED = re.compile(r'\bduckraft"?\s*\.\s*(?:"?(\w+)|/\*|--)', re.IGNORECASE
 
 def system_tables_in(text: str) -> set[str]:
     """The names, folded, of the system tables that a statement may read; an empty one where a comment hides it."""
-    names = {name.lower() for name in _MENTIONED.findall(text)}
-    return {name for name in names if not name or name in shards.OF_SHARDS or name in _lists()}
+    return {name for name in _mentioned(text) if not name or name in shards.OF_SHARDS or name in _lists()}
+
+
+@by_text
+def _mentioned(text: str) -> frozenset[str]:
+    return frozenset(name.lower() for name in _MENTIONED.findall(text))
 
 
 def fill_system_tables(gateway: Gateway, text: str) -> None:

@@ -19,6 +19,7 @@ from ...sql.explain import parse_explain
 from ...sql.lexer import significant
 from ...sql.literals import selects_literals
 from ...sql.locking import parse_row_locks
+from ...sql.remembering import by_text
 from ...sql.resharding import parse_resharding
 from ...sql.sequences import draws
 from ...sql.statement import Statement
@@ -234,8 +235,9 @@ def runs_prepared(sql: str) -> bool:
     return significant(sql)[0].upper == "EXECUTE"
 
 
-def _words(text: str) -> set[str]:
-    return set(_WORD.findall(text.lower()))
+@by_text
+def _words(text: str) -> frozenset[str]:
+    return frozenset(_WORD.findall(text.lower()))
 
 
 def _is_of_this_node(context: Context, statement: Statement) -> bool:

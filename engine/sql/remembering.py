@@ -1,0 +1,28 @@
+"""What follows from a text alone is found out once, however often the text comes.
+
+To cut, classify and check an analytical query takes a millisecond, a tenth of what DuckDB needs for a short one.
+Promises: only so many texts are kept, and no long ones. What raises is not remembered. Safe for threads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import lru_cache, wraps
+from typing import TypeVar
+
+_T = TypeVar("_T")
+
+_TEXTS = 128
+_SHORTEST, _LONGEST = 128, 8192
+"""Shorter texts are read quickly, and would push out the others with each new literal."""
+
+
+def by_text(read: Callable[[str], _T]) -> Callable[[str], _T]:
+    """The same function, which remembers. It looks at nothing but its text, and nobody changes what it gives."""
+    remembered = lru_cache(maxsize=_TEXTS)(read)
+
+    @wraps(read)
+    def reading(text: str) -> _T:
+        return remembered(text) if _SHORTEST <= len(text) <= _LONGEST else read(text)
+
+    return reading
