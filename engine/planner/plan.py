@@ -14,6 +14,7 @@ from enum import StrEnum
 from ..catalog.model import REFERENCE_SHARD, Table
 from ..lazy import dataclass
 from ..types import quote_identifier
+from .estimates import Estimate
 from .tier import Tier
 
 
@@ -114,7 +115,7 @@ class Fragment:
     shard numbers of the tables in it (they are co-located), ascending; (0,) if it reads reference tables only. A
     fragment that reads moved relations only runs on shards of the first sharded table among its routes. states: of its
     columns, those that are states of aggregates and could travel as plain values: the column, and a template that makes
-    the state of the value again.
+    the state of the value again. estimate: of its rows, if the plan was chosen by it.
     """
 
     name: str
@@ -123,6 +124,7 @@ class Fragment:
     routes: tuple[TableRoute, ...]
     reason: str
     states: tuple[tuple[str, str], ...] = ()
+    estimate: Estimate | None = None
 
     def sql(
         self, name_of: Callable[[Table], str], moved: Callable[[Move], str] = lambda move: move.name
@@ -170,7 +172,8 @@ class Plan:
     merge: for SPLIT and GATHER, the merge SQL with slots. Empty for LOCAL and ROUTE, which run the text as it is.
     catalog_version: the plan is good only for this version of the catalog. names: what the result columns must be
     called, where the merge SQL would call them otherwise. reads_more: whether the merge SQL names more relations than
-    its fragments, such as views, which may read any table.
+    its fragments, such as views, which may read any table. estimate: of the groups or rows of the whole query, if the
+    plan was chosen by it.
     """
 
     tier: Tier
@@ -183,6 +186,7 @@ class Plan:
     reads_more: bool = False
     bound: dict[str, str] = field(default_factory=dict, init=False, repr=False, compare=False)
     """By binding, the one query that it has made of this plan: a plan that is kept is run many times."""
+    estimate: Estimate | None = None
 
     @property
     def left_out(self) -> tuple[tuple[int, int], ...]:
@@ -205,6 +209,18 @@ class Plan:
             piece.fragment.name: piece.fragment for piece in self.merge if isinstance(piece, FragmentSlot)
         }
         return tuple(found.values())
+
+    def all_fragments(self) -> list[Fragment]:
+        """The same, and behind them those whose rows are moved."""
+        found = list(self.fragments())
+        for fragment in found:  # It grows.
+            found += [move.source for move in fragment.moves()]
+        return found
+
+    def estimates(self) -> list[Estimate]:
+        """All that it was chosen by, and that running it may correct."""
+        found = (self.estimate, *(fragment.estimate for fragment in self.all_fragments()))
+        return list(dict.fromkeys(one for one in found if one is not None))
 
     def merge_sql(self, bind: Callable[[Fragment], str]) -> str:
         """The merge SQL with every fragment as `bind` gives it."""
