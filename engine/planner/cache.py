@@ -149,7 +149,9 @@ class PlanCache:
         """Drop the plans that were chosen by an estimate which has proved wrong."""
         with self._lock:
             for key, plan in list(self._plans.items()):
-                if any(estimate.question == question for estimate in plan.estimates()):
+                if any(
+                    one.question == question for whole in plan.estimates() for one in (whole, *whole.parts)
+                ):
                     del self._plans[key]
 
     def clear(self) -> None:

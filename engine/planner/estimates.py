@@ -38,6 +38,7 @@ class Estimate:
     """A number of rows that a plan was chosen by.
 
     question: a text that tells which rows. what: the same for people. rows: the guess, corrected by what was learned.
+    scale: what a factor is of. parts: the estimates that the guess was made of.
     """
 
     question: str
@@ -45,17 +46,22 @@ class Estimate:
     counted: Counted
     guess: float
     rows: float
+    scale: float
+    parts: tuple[Estimate, ...] = ()
 
-    def describe(self) -> str:
-        """What was learned: one line for EXPLAIN."""
-        return f"about {self.rows:,.0f} {self.what}, not {self.guess:,.0f}"
+    def lessons(self) -> list[str]:
+        """What was learned of it and its parts: lines for EXPLAIN."""
+        own = f"about {self.rows:,.0f} {self.what}, not {self.guess:,.0f}"
+        return [line for part in self.parts for line in part.lessons()] + [own] * _are_far(
+            self.rows, self.guess
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class _Lesson:
-    """factor: rows for each one that is guessed. misses: how often plans were far off."""
+    """factor: None where the guess will do. misses: how often plans were far off."""
 
-    factor: float
+    factor: float | None
     misses: int = 0
 
 
@@ -71,13 +77,17 @@ class Estimates:
     def __len__(self) -> int:
         return len(self._lessons)
 
-    def of(self, question: str, what: str, counted: Counted, guess: float) -> Estimate:
-        """The estimate for a guess."""
+    def of(
+        self, question: str, what: str, counted: Counted, guess: float, parts: tuple[Estimate, ...] = ()
+    ) -> Estimate:
+        """The estimate for a guess. parts: as an `Estimate` has them."""
+        # A guess changes when its parts learn, and must not be corrected twice.
+        scale = max(parts[0].guess if parts else guess, 1)
         lesson = None
         if self._lessons:
             lesson = self._lessons.get(hash(question)) or self._lessons.get(_shape(question))
-        rows = guess if lesson is None or lesson.factor == 1 else max(guess, 1) * lesson.factor
-        return Estimate(question, what, counted, guess, rows)
+        rows = guess if lesson is None or lesson.factor is None else scale * lesson.factor
+        return Estimate(question, what, counted, guess, rows, scale, parts)
 
     def learn(self, estimate: Estimate, rows: int) -> bool:
         """So many rows were there. Returns whether the plan that was made with the estimate should be made anew.
@@ -86,10 +96,10 @@ class Estimates:
         """
         if not _are_far(estimate.rows, rows):
             return False
-        factor = rows / max(estimate.guess, 1) if _are_far(estimate.guess, rows) else 1
+        factor = rows / estimate.scale if _are_far(estimate.guess, rows) else None
         text = hash(estimate.question)
         with self._lock:
-            misses = self._lessons.get(text, _Lesson(1)).misses + 1
+            misses = self._lessons.get(text, _Lesson(None)).misses + 1
             for key, lesson in (
                 (_shape(estimate.question), _Lesson(factor)),
                 (text, _Lesson(factor, misses)),

@@ -127,7 +127,7 @@ def _nodes_of(plan: Plan, node_of: NodeOf) -> str:
 
 def _learned(plan: Plan) -> list[str]:
     """The estimates that earlier runs have corrected."""
-    return [one.describe() for one in plan.estimates() if one.rows != one.guess]
+    return list(dict.fromkeys(line for one in plan.estimates() for line in one.lessons()))
 
 
 def _total_lines(costs: Costs | None) -> list[str]:

@@ -221,9 +221,12 @@ class Leavings:
             )
             keys = ("SELECT k FROM ", MoveSlot(move))
         pieces = (*plain.fragment.pieces, *_among(link, keys, is_first=not self._filters[target]))
-        question = f"{self._estimate(target).question} AND {link.text} {self._estimate(source).question}"
+        parts = self._estimate(target), self._estimate(source)
+        question = f"{parts[0].question} AND {link.text} {parts[1].question}"
         what = f"rows of {target.name} with a partner in {source.name}"
-        estimate = self.moving.statistics.estimates.of(question, what, Counted.STREAM, plain.rows * share)
+        estimate = self.moving.statistics.estimates.of(
+            question, what, Counted.STREAM, plain.rows * share, parts
+        )
         fragment = replace(plain.fragment, pieces=pieces, estimate=estimate)
         size = plain.bytes * estimate.rows / max(1, plain.rows)
         return Leaving(fragment, ceil(estimate.rows), ceil(size), before)

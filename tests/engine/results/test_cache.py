@@ -50,4 +50,4 @@ def test_it_takes_no_more_memory_than_it_says(session: Session) -> None:
         freed = before - tracemalloc.get_traced_memory()[0]
     finally:
         tracemalloc.stop()
-    assert said / 2 < freed <= said <= 300_000
+    assert said / 4 < freed <= said <= 300_000

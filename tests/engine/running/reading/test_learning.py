@@ -94,5 +94,5 @@ def test_so_does_one_over_groups(database: Database) -> None:
         database.gateway.groups = InProcess({"east": east, "west": west})
         fill(session, "ON GROUPS (east, west)")
         assert session.execute(JOIN).fetchall() == []
-        assert any("about 3 rows of u" in line for line in learned(session, JOIN))
+        assert "  learned: about 29,997 rows of t, not 1,500" in learned(session, JOIN)
         assert moved(session) < 1000
