@@ -1,31 +1,65 @@
-"""Dataclasses and regular expressions that are compiled when they are first used, and not when their module loads.
+"""Dataclasses, regular expressions and loggers that are made when they are first used, not when their module loads.
 
 `dataclasses` compiles six methods for each class, which takes as long as loading three modules; a pattern takes about
 as long as one. A program uses few of the hundreds that it loads.
-Promises: they behave as those of the standard library do, and are as fast from their first use on. Any thread may be
-the first. No lock is taken: two that come at once make the same twice.
-Leaves to others: finding the mistakes that compiling would have found (`tests/engine/test_lazy.py` compiles all).
+Promises: they behave as those of the standard library do. Any thread may be the first to use one. No lock is taken: two
+that come at once make the same twice.
+Leaves to others: finding the mistakes that compiling would have found (mypy, and `tests/engine/test_lazy.py`).
 """
 
 from __future__ import annotations
 
 import dataclasses
+import re
 import sys
-from collections.abc import Callable
-from typing import Any, TypeVar, cast, dataclass_transform
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, TypeVar, cast, dataclass_transform
+
+if TYPE_CHECKING:
+    import logging
 
 _T = TypeVar("_T")
 
-_OF_ALL = ("__init__", "__dataclass_fields__", "__match_args__")
-_OF_FROZEN = ("__setattr__", "__delattr__", "__getstate__", "__setstate__")
-_OF_THIS_PYTHON = ("__replace__",) if sys.version_info >= (3, 13) else ()
+
+def regex(pattern: str, flags: int = 0) -> re.Pattern[str]:
+    """As `re.compile`, for a pattern that is rarely needed. It has the methods, but is nothing to give to `re`."""
+    return cast("re.Pattern[str]", _Deferred(lambda: re.compile(pattern, flags)))
+
+
+def logger(name: str) -> logging.Logger:
+    """As `logging.getLogger`, for its methods. `logging` is loaded when there is something to tell."""
+
+    def make() -> logging.Logger:
+        import logging
+
+        return logging.getLogger(name)
+
+    return cast("logging.Logger", _Deferred(make))
+
+
+class _Deferred:
+    """Has the methods of what `make` gives. Each is looked up there once."""
+
+    def __init__(self, make: Callable[[], object]) -> None:
+        self._make = make
+
+    def __getattr__(self, name: str) -> object:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        found = getattr(self._make(), name)
+        if callable(found):
+            setattr(self, name, found)
+        return found
 
 
 @dataclass_transform(field_specifiers=(dataclasses.field,))
 def dataclass(
     *, frozen: bool = False, slots: bool = False, **options: bool
 ) -> Callable[[type[_T]], type[_T]]:
-    """As `dataclasses.dataclass`. Only the usual class waits: one with slots and without inherited fields."""
+    """As `dataclasses.dataclass`, but for `InitVar` and `KW_ONLY`.
+
+    Only the usual class waits: one with slots and without inherited fields.
+    """
 
     def make(written: type[_T]) -> type[_T]:
         is_special = options.keys() - {"eq"} or "__eq__" in vars(written) or dataclasses.is_dataclass(written)
@@ -34,6 +68,11 @@ def dataclass(
         return cast("type[_T]", _Blueprint(written, frozen=frozen, eq=options.get("eq", True)).made)
 
     return make
+
+
+_OF_ALL = ("__init__", "__repr__", "__match_args__", "__dataclass_fields__", "__dataclass_params__")
+_OF_FROZEN = ("__setattr__", "__delattr__", "__getstate__", "__setstate__")
+_OF_THIS_PYTHON = ("__replace__",) if sys.version_info >= (3, 13) else ()
 
 
 class _Blueprint:
@@ -46,22 +85,32 @@ class _Blueprint:
         # Without one, `dataclasses` would read the signature of the class for it.
         self._body["__doc__"] = written.__doc__ or written.__name__
         fields = tuple(name for name, kind in written.__annotations__.items() if not _is_of_class(kind))
-        self._for_use = [*_OF_ALL, *_OF_THIS_PYTHON, *(_OF_FROZEN if frozen else ())]
-        self._rest = ["__dataclass_params__", "__repr__", *(("__eq__",) if eq else ())]
-        if eq and frozen:
-            self._rest.append("__hash__")
-        stand_ins = {name: _StandIn(self, name) for name in (*self._for_use, *self._rest)}
+        self._added = [*_OF_ALL, *_OF_THIS_PYTHON, *(_OF_FROZEN if frozen else ())]
+        if eq:
+            self._added += ["__eq__", "__hash__"] if frozen else ["__eq__"]
+        stand_ins = {name: _StandIn(self, name) for name in self._added}
         own = {name: value for name, value in self._body.items() if name not in fields}
         self.made = self._class({**stand_ins, **own, "__slots__": fields})
 
     def complete(self, wanted: str) -> None:
-        """Put what `dataclasses` makes in the place of a stand-in. Most classes are never compared or printed."""
-        is_whole = wanted in self._rest
-        options = {"frozen": self._frozen, "slots": True, "eq": self._eq and is_whole, "repr": is_whole}
-        twin = dataclasses.dataclass(**options)(self._class(self._body))
-        for name in self._rest if is_whole else self._for_use:
+        """Put the real thing in the place of a stand-in. Of most classes that are used, only `__init__` is."""
+        found: dict[str, object]
+        if wanted == "__init__":
+            found = {wanted: _initializer(self.made, self._fields(), frozen=self._frozen)}
+        else:
+            options = {"init": False, "frozen": self._frozen, "eq": self._eq, "slots": True}
+            twin = dataclasses.dataclass(**options)(self._class(self._body))
+            found = {name: vars(twin)[name] for name in self._added if name != "__init__"}
+        for name, value in found.items():
             if isinstance(vars(self.made)[name], _StandIn):
-                setattr(self.made, name, vars(twin)[name])
+                setattr(self.made, name, value)
+
+    def _fields(self) -> dict[str, dataclasses.Field[Any]]:
+        values = {name: self._body.get(name, dataclasses.MISSING) for name in self.made.__slots__}
+        return {
+            name: value if isinstance(value, dataclasses.Field) else dataclasses.field(default=value)
+            for name, value in values.items()
+        }
 
     def _class(self, body: dict[str, Any]) -> Any:
         return type(self._written)(self._written.__name__, self._written.__bases__, body)
@@ -81,3 +130,43 @@ class _StandIn:
 
 def _is_of_class(annotation: object) -> bool:
     return str(annotation).removeprefix("typing.").startswith("ClassVar")
+
+
+class _FromFactory:
+    """The default of a parameter whose field has a factory."""
+
+    def __repr__(self) -> str:
+        return "<factory>"
+
+
+def _initializer(made: type, fields: Mapping[str, dataclasses.Field[Any]], *, frozen: bool) -> object:
+    """The `__init__` of a class with slots.
+
+    That of `dataclasses` comes only together with the other methods of a frozen class. This one also sets the slots
+    without looking for them each time, so instances take a third less time to make.
+    """
+    known: dict[str, Any] = {"_from_factory": _FromFactory(), "__name__": made.__module__}
+    by_place, lines = ["_self"], []
+    by_name: list[str] = []
+    for name, field in fields.items():
+        value = parameter = name
+        if field.default_factory is not dataclasses.MISSING:
+            known[f"_make_{name}"], parameter = field.default_factory, f"{name}=_from_factory"
+            value = f"_make_{name}()" + (f" if {name} is _from_factory else {name}" if field.init else "")
+        elif field.default is not dataclasses.MISSING:
+            known[f"_default_{name}"], parameter = field.default, f"{name}=_default_{name}"
+            value = name if field.init else f"_default_{name}"
+        elif not field.init:
+            continue
+        if field.init:
+            (by_name if field.kw_only is True else by_place).append(parameter)
+        known[f"_set_{name}"] = vars(made)[name].__set__
+        lines.append(f"_set_{name}(_self, {value})" if frozen else f"_self.{name} = {value}")
+    lines.append("_self.__post_init__()" if hasattr(made, "__post_init__") else "pass")
+    parameters = [*by_place, "*", *by_name] if by_name else by_place
+    exec(f"def __init__({', '.join(parameters)}): {'; '.join(lines)}", known)
+    function = known["__init__"]
+    function.__qualname__ = f"{made.__qualname__}.__init__"
+    types = {name: made.__annotations__[name] for name, field in fields.items() if field.init}
+    function.__annotations__ = {**types, "return": None}
+    return function

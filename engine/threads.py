@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 from .errors import OperationalError
+
+_T = TypeVar("_T")
 
 
 def start_thread(
@@ -28,3 +30,30 @@ def start_thread(
             retryable=True,
         ) from error
     return thread
+
+
+def meanwhile(work: Callable[[], _T], name: str) -> Callable[[], _T]:
+    """Begin `work` in a thread. What is returned waits for it, and returns or raises what it did.
+
+    Without room for a thread, `work` itself is returned: it is done when it is asked for.
+    """
+    made: list[_T] = []
+    failed: list[BaseException] = []
+
+    def do() -> None:
+        try:
+            made.append(work())
+        except BaseException as error:
+            failed.append(error)
+
+    def outcome() -> _T:
+        thread.join()
+        if failed:
+            raise failed[0]
+        return made[0]
+
+    try:
+        thread = start_thread(do, name=name)
+    except OperationalError:
+        return work
+    return outcome

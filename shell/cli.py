@@ -22,6 +22,7 @@ from .formats import ALIASES, BINARY_FORMATS, FORMATS
 from .formats.theme import THEMES
 from .messages import bug_report, choose_colour, describe
 from .place import place_of
+from .running import no_garbage_collection, orderly_termination
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -163,8 +164,9 @@ def shell_command(
         raise click.UsageError(
             f"'{path}' comes first: duckraft {path} [OPTIONS]. For a directory of that name give ./{path}."
         )
-    from .program import run_program
-    from .steps import Step
+    with no_garbage_collection():
+        from .program import run_program
+        from .steps import Step
 
     remaining = {"commands": iter(commands), "files": iter(files)}
     steps = [
@@ -284,11 +286,10 @@ def whole_command() -> click.Group:
 
 def run(arguments: Sequence[str]) -> int:
     """Do what the command line says and return the exit code."""
-    from .running import orderly_termination
-
     if list(arguments) == ["help"]:  # Many programs have this command; nobody means a new database.
         arguments = ["--help"]
-    chosen = command_for(arguments[0] if arguments else "")
+    with no_garbage_collection():
+        chosen = command_for(arguments[0] if arguments else "")
     if chosen is not shell_command:
         arguments = arguments[1:]
     try:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-import subprocess
 from io import TextIOWrapper
 from pathlib import Path
-from typing import TextIO
+from typing import TYPE_CHECKING, TextIO
+
+if TYPE_CHECKING:
+    import subprocess
 
 STANDARD_OUTPUT = "|cat"
 """The target for who needs a path for standard output. Opening /dev/stdout would empty a file that it was sent into."""
@@ -26,7 +28,9 @@ class Destination:
         """Whether a result was written to it."""
         if target.startswith("|"):
             self.name = target[1:].strip()
-            self._program = subprocess.Popen(self.name, shell=True, stdin=subprocess.PIPE)
+            from subprocess import PIPE, Popen
+
+            self._program = Popen(self.name, shell=True, stdin=PIPE)
             assert self._program.stdin is not None
             self.stream = TextIOWrapper(self._program.stdin, encoding="utf-8", newline="")
         else:

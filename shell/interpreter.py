@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING
 from duckraft.engine.errors import DataError, Error, QueryCanceledError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.split import split_script
-from duckraft.engine.storage.text_files.small import read_script
 from duckraft.engine.types import Column, Row
 
 from . import exit_codes, reconnecting
@@ -155,6 +154,8 @@ class Interpreter:
 
     def run_file(self, path: Path) -> None:
         """Run a script. Raises StopScript, Quit, and CommandError if it cannot be read."""
+        from duckraft.engine.storage.text_files.small import read_script
+
         if self._nesting >= MAX_NESTING:
             raise CommandError(f"{path}: scripts run one another more than {MAX_NESTING} deep")
         try:

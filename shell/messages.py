@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import os
-import re
-import traceback
 from collections.abc import Iterable
 from typing import TextIO
 
 from duckraft.engine.errors import Error, InternalError, Notice
+from duckraft.engine.lazy import regex
 
 from .formats.theme import THEMES, Theme
 
-_WHAT_IT_IS = re.compile(r"ERROR|^(?:NOTICE|WARNING)|(?<=: )[0-9A-Z]{5}(?=: )")
+_WHAT_IT_IS = regex(r"ERROR|^(?:NOTICE|WARNING)|(?<=: )[0-9A-Z]{5}(?=: )")
 
-_PARTS_OF_LINES = re.compile(r"(?:[^\r\n\t]|\r(?!\n))+")
+_PARTS_OF_LINES = regex(r"(?:[^\r\n\t]|\r(?!\n))+")
 
 _LINE_COLUMNS = 80
 """A line is cut around the place of an error to this width: where a terminal breaks it, the caret marks nothing."""
@@ -53,7 +52,11 @@ def visible(text: str) -> str:
 
 def bug_report(error: Exception) -> InternalError:
     """What a user is told about an exception that nobody foresaw. DUCKRAFT_DEBUG=1 adds where it comes from."""
-    detail = "".join(traceback.format_exception(error)) if os.environ.get("DUCKRAFT_DEBUG") else None
+    detail = None
+    if os.environ.get("DUCKRAFT_DEBUG"):
+        import traceback
+
+        detail = "".join(traceback.format_exception(error))
     return InternalError(
         f"{type(error).__name__}: {error}",
         detail=detail,

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.threads import meanwhile
 
 from .settings import Settings
 
@@ -47,13 +47,15 @@ def _open_embedded(place: Path | None, shards: int | None) -> Database:
 
     DuckDB starts in a thread while Python loads the engine. Neither needs the other, and they take about as long.
     """
-    from duckraft.engine.gateway.instance import open_instance
+    from duckraft.engine.storage import duck
 
-    with ThreadPoolExecutor(1) as thread:
-        instance = thread.submit(open_instance)
-        from duckraft.engine.database import Database
+    bare = meanwhile(duck.open_instance, "duckraft-opening")
+    from duckraft.engine.gateway.instance import furnished
 
-        return Database.open(place, shards=shards, instance_of=instance.result)
+    instance = meanwhile(lambda: furnished(bare()), "duckraft-furnishing")
+    from duckraft.engine.database import Database
+
+    return Database.open(place, shards=shards, instance_of=instance)
 
 
 def _ask_password(user: str) -> str:

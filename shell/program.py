@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import gc
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from io import TextIOWrapper
 from pathlib import Path
 
@@ -17,6 +15,7 @@ from .interpreter import Interpreter
 from .messages import describe_os_error
 from .opening import open_database
 from .output import Output
+from .running import no_garbage_collection
 from .settings import Settings
 from .steps import Step, run_steps
 
@@ -42,7 +41,7 @@ def run_program(
         output.problem(describe_os_error(error))
         return exit_codes.USAGE
     try:
-        with _no_garbage_collection():
+        with no_garbage_collection():
             shell = _open_shell(place, shards, settings, output)
     except Error as error:
         output.error(error)
@@ -54,17 +53,6 @@ def run_program(
         return _run(shell, steps, interactive, single_transaction)
     finally:
         shell.database.close()
-
-
-@contextmanager
-def _no_garbage_collection() -> Iterator[None]:
-    """For what loads modules: their objects stay, and to look for garbage among them takes a tenth of that time."""
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.freeze()
-        gc.enable()
 
 
 def _open_shell(

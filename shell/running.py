@@ -1,4 +1,4 @@
-"""Running something long so that Ctrl-C and termination reach it at once.
+"""How the process runs: Ctrl-C and termination reach something long at once, and no garbage is sought in a start.
 
 A statement runs in a thread of its own while the main thread does nothing but wait: Python delivers signals to the main
 thread only, and not while that is inside the database.
@@ -6,6 +6,7 @@ thread only, and not while that is inside the database.
 
 from __future__ import annotations
 
+import gc
 import signal
 import threading
 from collections.abc import Callable, Iterator
@@ -92,3 +93,14 @@ def orderly_termination() -> Iterator[None]:
     finally:
         for number, handler in reversed(previous.items()):
             signal.signal(number, handler)
+
+
+@contextmanager
+def no_garbage_collection() -> Iterator[None]:
+    """For what loads modules: their objects stay, and to look for garbage among them takes a tenth of that time."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()

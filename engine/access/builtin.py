@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 
+from ..lazy import regex
 from .rights import Right
 
 
@@ -82,7 +83,7 @@ OPERATORS_SETTINGS = _names(
 )
 """Settings of the whole instance that OPERATE gives."""
 
-_HIDDEN_SETTING = re.compile(
+_HIDDEN_SETTING = regex(
     r"secret|password|token|key|proxy|credential|directory|path|access|endpoint|session|^archive$", re.I
 )
 

@@ -7,11 +7,13 @@ TypeError, which the catalog's codec tells as damage.
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .rights import Right, TableRight
 from .roles import Access, Object, Role
-from .verifiers import Verifier
+
+if TYPE_CHECKING:
+    from .verifiers import Verifier
 
 
 def access_to_json(access: Access) -> dict[str, Any]:
@@ -82,6 +84,8 @@ def _role_from_json(value: Any) -> Role:
 
 
 def _verifier(text: Any) -> Verifier:
+    from .verifiers import Verifier  # Late: few databases have passwords.
+
     found = Verifier.parse(_text(text))
     if found is None:
         raise ValueError("a verifier of a password cannot be read")

@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
 
+from ..lazy import regex
 from ..sql.lexer import Kind, Lexeme, matching_parenthesis
 from . import harmless, verbs
 
@@ -32,7 +33,7 @@ _BEFORE_TEXTS_OF_ALERTS = harmless.words(
     "FOR MESSAGE LIKE ILIKE IN AND OR NOT WHEN THEN ELSE BETWEEN DATE TIMESTAMP INTERVAL SELECT"
 )
 
-_LOGS_IN = re.compile(
+_LOGS_IN = regex(
     r"""
       scram-sha-256\$ | (?:passw(?:or)?d|pwd)['"]?\s*[=:] | passw(?:or)?d\s+['"$]
     | ://[^\s/]*@ | ://[^\s?]*\?[^\s=]*=

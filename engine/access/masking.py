@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 
+from ..lazy import regex
 from ..sql.lexer import scan
 from .harmless import CLAUSES, words
 from .hiding import hidden_parts
@@ -31,7 +32,7 @@ _OF_ROWS = words(
 """First words of statements that are shown whole, as long as there is no sign of a secret."""
 
 _SIGNS = tuple(
-    (found, re.compile(pattern))
+    (found, regex(pattern))
     for found, pattern in (
         ("passw", "passw"),
         ("pwd", r"pwd\s*="),

@@ -11,11 +11,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import field, replace
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from .rights import Right, TableRight
-from .verifiers import Verifier
+
+if TYPE_CHECKING:
+    from .verifiers import Verifier
 
 PUBLIC = "public"
 """The role that everybody is a member of; nobody logs in as it."""

@@ -9,14 +9,13 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-import re
 import secrets
 import stringprep
 import unicodedata
 from base64 import b64decode, b64encode
 from dataclasses import field
 
-from ..lazy import dataclass
+from ..lazy import dataclass, regex
 
 ITERATIONS = 4096
 """How often a guess must be hashed; what PostgreSQL and its clients expect."""
@@ -26,7 +25,7 @@ _MAX_ITERATIONS = 10_000_000
 
 _SALT_BYTES = 16
 _KEY_BYTES = 32
-_TEXT = re.compile(r"SCRAM-SHA-256\$(\d{1,8}):([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+):([A-Za-z0-9+/=]+)")
+_TEXT = regex(r"SCRAM-SHA-256\$(\d{1,8}):([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+):([A-Za-z0-9+/=]+)")
 
 _PROHIBITED = (
     stringprep.in_table_c12,

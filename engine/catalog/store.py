@@ -12,7 +12,6 @@ Leaves to others: which directories may become a database (`storage/directory.py
 
 from __future__ import annotations
 
-import hashlib
 import json
 from contextlib import suppress
 from pathlib import Path
@@ -242,5 +241,7 @@ def _envelope(number: int, body: Any) -> bytes:
 
 def _checksum(number: Any, body: Any) -> str:
     """The checksum over the format and the catalog, independent of blanks and of the order of fields."""
+    import hashlib  # Late: a database in memory needs no OpenSSL.
+
     text = json.dumps([number, body], sort_keys=True, separators=(",", ":"))
     return "sha256:" + hashlib.sha256(text.encode()).hexdigest()

@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING
 
 from ..access.audit import AuditLog
 from ..access.roles import PUBLIC, Access, Role
-from ..access.verifiers import Verifier
 from ..catalog.model import Catalog
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
 from ..storage import duck
@@ -26,6 +25,7 @@ from . import closed_files
 from .sessions import Client
 
 if TYPE_CHECKING:
+    from ..access.verifiers import Verifier
     from .gateway import Gateway
 
 EMBEDDED = "embedded"

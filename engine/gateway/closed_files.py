@@ -11,10 +11,9 @@ COPY.
 
 from __future__ import annotations
 
-import re
-
 from ..access.builtin import READING_FILES
 from ..errors import ProgrammingError
+from ..lazy import regex
 from ..sql.lexer import significant
 from ..storage import duck
 
@@ -25,7 +24,7 @@ _CLOSED = READING_FILES | {"json_execute_serialized_sql"}
 """The last one runs what it is given on a connection of its own."""
 _STEMS = ("read_", "parquet_", "glob", "sniff_", "json_execute_")
 """One of them is in each of these names."""
-_NAMES = tuple(re.compile(rf"{name}\b") for name in sorted(_CLOSED))
+_NAMES = tuple(regex(rf"{name}\b") for name in sorted(_CLOSED))
 """One by one: a search that begins with a plain text takes no time, and a large INSERT may have `global` in it."""
 _PLACES = frozenset({"MAIN", "SYSTEM"})
 _REFUSAL = "is no table of this database, and files need the right READ FILES"

@@ -10,9 +10,6 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..coordination.groups import node_of_member
-from .asking_groups import ask_groups
-
 if TYPE_CHECKING:
     from .gateway import Gateway
 
@@ -39,6 +36,9 @@ class GroupReplica(NamedTuple):
 
 def group_replicas(gateway: Gateway) -> list[GroupReplica]:
     """By group and node. Of a node and the one of its name that it replaces, the one that is there."""
+    from ..coordination.groups import node_of_member  # Late: few databases have groups.
+    from .asking_groups import ask_groups
+
     names = () if gateway.groups is None else gateway.groups.names()
     replicas = (
         GroupReplica(group, node_of_member(member), *rest)

@@ -11,7 +11,11 @@ from . import user_catalog
 
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> duck.Connection:
     """A new one. The arguments are those of `duck.open_instance`. Raises errors.Error."""
-    instance = duck.open_instance(threads, memory_limit)
+    return furnished(duck.open_instance(threads, memory_limit))
+
+
+def furnished(instance: duck.Connection) -> duck.Connection:
+    """What `duck.open_instance` has opened, made a gateway's. Raises errors.Error, and has closed it then."""
     try:
         duck.execute(instance, "CREATE SCHEMA IF NOT EXISTS memory.duckraft")
         user_catalog.make(instance)

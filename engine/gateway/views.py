@@ -6,7 +6,6 @@ Leaves to others: sequences (`sequence_blocks.py`), when to show what.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -15,6 +14,7 @@ from ..catalog.catalogs import Catalogs
 from ..catalog.model import Comment, Definition, GroupedTable, Table
 from ..catalog.triggers import TRIGGER, Trigger, triggers_of
 from ..errors import Error, ProgrammingError
+from ..lazy import logger
 from ..shards import elsewhere
 from ..shards.binding import rows_name, view_name, view_sql
 from ..storage import duck
@@ -24,7 +24,7 @@ from .fixed_names import KnownNames, Mentioning, fixed, mentioning
 from .home import HOME
 from .shown_keys import keys_json
 
-log = logging.getLogger("duckraft.recovery")
+log = logger("duckraft.recovery")
 
 
 def make_definition(

@@ -7,18 +7,17 @@ Leaves to others: the format itself (prometheus-client).
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING, Generic, TypeVar
 
-from ..lazy import dataclass
+from ..lazy import dataclass, logger
 from .figures import Figures
 
 if TYPE_CHECKING:
     from prometheus_client import Metric as Family
 
-log = logging.getLogger("duckraft.monitoring")
+log = logger("duckraft.monitoring")
 
 S = TypeVar("S")
 

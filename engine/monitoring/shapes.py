@@ -7,9 +7,8 @@ microseconds. Statements that differ in how long a list of values is are one sha
 from __future__ import annotations
 
 import re
-from hashlib import blake2b
 
-from ..lazy import dataclass
+from ..lazy import dataclass, regex
 from ..sql.classify import classify
 from ..sql.fingerprint import lately
 from ..sql.lexer import Kind, scan
@@ -20,9 +19,9 @@ MOST_TEXTS = 5000
 """How many texts are remembered."""
 
 _VALUES = frozenset({Kind.STRING, Kind.NUMBER, Kind.PARAMETER, Kind.UNFINISHED})
-_LIST = re.compile(r"(?<=in)\s*\(\?(?:\s*,\s*\?)+\s*\)", re.IGNORECASE)
-_ROWS = re.compile(r"(\bvalues\s*\([^()]*\))(?:\s*,\s*\([^()]*\))+", re.IGNORECASE)
-_AROUND_SYMBOLS = re.compile(r"\s*([^\w\s])\s*")
+_LIST = regex(r"(?<=in)\s*\(\?(?:\s*,\s*\?)+\s*\)", re.IGNORECASE)
+_ROWS = regex(r"(\bvalues\s*\([^()]*\))(?:\s*,\s*\([^()]*\))+", re.IGNORECASE)
+_AROUND_SYMBOLS = regex(r"\s*([^\w\s])\s*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +57,8 @@ class Shapes:
 
 def shape_of(text: str) -> Shape:
     """The shape of a statement, found out by reading all of it."""
+    from hashlib import blake2b  # Late: OpenSSL comes with it.
+
     pieces: list[str] = []
     end = 0
     for lexeme in scan(text):

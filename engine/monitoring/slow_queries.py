@@ -10,7 +10,6 @@ Leaves to others: how long a statement took (`monitor.py`), settings (`gateway/o
 
 from __future__ import annotations
 
-import logging
 import queue
 import threading
 from collections import deque
@@ -22,7 +21,7 @@ from reprlib import Repr
 
 from ..access.masking import MASK, is_plain
 from ..errors import OperationalError
-from ..lazy import dataclass
+from ..lazy import dataclass, logger
 from ..planner.costs import Costs
 from ..planner.tier import Tier
 from ..sql.fingerprint import lately
@@ -31,7 +30,7 @@ from ..threads import start_thread
 from .execution import Execution
 from .shapes import LONGEST_TEXT, shape_of
 
-log = logging.getLogger("duckraft.slow_queries")
+log = logger("duckraft.slow_queries")
 
 FILE = "slow_queries.jsonl"
 FILES = 5

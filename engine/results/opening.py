@@ -120,6 +120,11 @@ class Opening:
             return columns
         return tuple(replace(column, name=name) for column, name in zip(columns, self._names, strict=True))
 
+    def _is_known_unwanted(self, wants: WantsArrow) -> bool:
+        """Whether it wants no Arrow, if that is found out without loading what Arrow needs. Raises errors.Error."""
+        columns = None if self._parameters else duck.columns_without_relation(self._connection, self._sql)
+        return columns is not None and not wants(self._named(columns))
+
     def _run_for_arrow(self, wants: WantsArrow) -> bool:
         """Whether the rows come as it wants them now."""
         is_sure = isinstance(wants, Always)
@@ -127,6 +132,8 @@ class Opening:
             return False  # Asking for the columns would draw values that nobody gets.
         duck.abandon(self._connection)
         try:
+            if not is_sure and self._is_known_unwanted(wants):
+                return False
             relation = duck.relation(self._connection, self._sql, self._parameters, self._parsed)
         except Error as error:
             if error.position is None:

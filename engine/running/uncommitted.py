@@ -28,6 +28,7 @@ from ..errors import (
 from ..gateway.connections.reach import reached, sayer
 from ..gateway.home import HOME
 from ..gateway.mentions import Mention, mentions
+from ..lazy import regex
 from ..results.result import Result
 from ..sql.classify import StatementKind
 from ..sql.statement import Statement
@@ -51,7 +52,7 @@ _READ_NOTHING = frozenset(
 _READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})
 _CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE})
 _IS_FOREIGN = f"NOT internal AND database_name NOT IN ('{HOME}', 'system')"
-_TAKES_NAMES = re.compile(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*serialize", re.IGNORECASE)
+_TAKES_NAMES = regex(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*serialize", re.IGNORECASE)
 """How the names of the functions begin that are told by an argument what they use."""
 
 

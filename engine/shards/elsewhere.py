@@ -8,11 +8,11 @@ Leaves to others: what the statements are that make the table (`running/grouped/
 
 from __future__ import annotations
 
-import logging
 from contextlib import closing
 from typing import TYPE_CHECKING
 
 from ..errors import Error
+from ..lazy import logger
 from ..sql.collations import collations_in
 from ..sql.sequences import on_shards
 from ..storage import duck
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from ..catalog.model import GroupedTable, Table
 
-log = logging.getLogger("duckraft.recovery")
+log = logger("duckraft.recovery")
 
 DATABASE = f"{PREFIX}elsewhere"
 """The database in memory that has the empty tables."""

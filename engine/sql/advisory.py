@@ -10,7 +10,7 @@ import re
 from enum import Enum
 
 from ..errors import NotSupportedError, ProgrammingError
-from ..lazy import dataclass
+from ..lazy import dataclass, regex
 from ..types import Column
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .reader import Piece, Reader
@@ -49,7 +49,7 @@ class AdvisoryCall:
         return Column(self.column, "BOOLEAN" if answers else "VARCHAR")
 
 
-_FUNCTION = re.compile(
+_FUNCTION = regex(
     r"pg_(?:(?P<try>try_)?advisory_(?P<xact>xact_)?lock(?P<shared>_shared)?"
     r"|advisory_unlock(?P<of>_shared|_all)?)"
 )

@@ -12,10 +12,11 @@ from collections.abc import Sequence
 from decimal import Decimal
 from functools import lru_cache
 
+from ..lazy import regex
 from .lexer import Kind, scan
 
 # What has no literals is one part, as long as it can be: each part costs a fraction of a microsecond.
-_PART = re.compile(
+_PART = regex(
     r"""
       (?P<fixed>(?:
           [^\W\d][\w$]*(?!['\w$])

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from enum import IntEnum
 from functools import lru_cache
 
-from ..lazy import dataclass
+from ..lazy import dataclass, regex
 
 
 class Kind(IntEnum):
@@ -104,11 +104,11 @@ _GROUP_KINDS = {
     7: Kind.COMMENT,
     10: Kind.SYMBOL,
 }
-_ESCAPED = re.compile(
+_ESCAPED = regex(
     r"''|\\(?:x([0-9A-Fa-f]{1,2})|([0-7]{1,3})|u([0-9A-Fa-f]{4})|U([0-9A-Fa-f]{8})|(.))", re.DOTALL
 )
 _CONTROLS = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
-_COMMENT_MARK = re.compile(r"/\*|\*/")
+_COMMENT_MARK = regex(r"/\*|\*/")
 _BLANK = re.compile(rf"[{_BLANKS}]*")
 
 

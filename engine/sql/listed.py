@@ -12,11 +12,11 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
 
-from ..lazy import dataclass
+from ..lazy import dataclass, regex
 
 _NULL = "[nN][uU][lL][lL]"
 _BLANK = r"[ \t\r\n]*+"
-_VALUES = re.compile(rf"\bVALUES{_BLANK}(?=\()", re.IGNORECASE)
+_VALUES = regex(rf"\bVALUES{_BLANK}(?=\()", re.IGNORECASE)
 _LONGEST_HEAD = 65_536
 LONG = 8_192
 """Characters. Below it a parser is as fast."""
@@ -31,7 +31,7 @@ _LITERALS = {
     "BOOLEAN": r"((?i:true|false))",
 }
 _TEXTS = frozenset({"VARCHAR", "DATE", "TIME", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE", "UUID"})
-_DECIMAL = re.compile(r"DECIMAL\(([0-9]+),([0-9]+)\)")
+_DECIMAL = regex(r"DECIMAL\(([0-9]+),([0-9]+)\)")
 
 _NAME = r'(?:[^\W\d]\w*+|"[^"]++")'
 _TEXT = r"'[^'\\]*+(?:''[^'\\]*+)*+'"
@@ -44,7 +44,7 @@ def _insert_of(value: str) -> re.Pattern[str]:
     name = rf"{_NAME}(?:\.{_NAME}){{0,2}}+"
     columns = rf"(?:\({_BLANK}{_NAME}(?:{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+"
     row = rf"\({_BLANK}{value}(?:{_BLANK},{_BLANK}{value})*+{_BLANK}\)"
-    return re.compile(
+    return regex(
         rf"({_BLANK}(?i:INSERT[ \t\r\n]++INTO)[ \t\r\n]++{name}{_BLANK}{columns}(?i:VALUES){_BLANK})"
         rf"({row})(?:{_BLANK},{_BLANK}{row})*+"
     )

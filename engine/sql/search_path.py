@@ -8,11 +8,11 @@ from __future__ import annotations
 import re
 
 from ..errors import ProgrammingError
-from ..lazy import dataclass
+from ..lazy import dataclass, regex
 from ..types import quote_identifier
 
 MAIN = "main"
-_PART = re.compile(r'\s*(?:"((?:[^"]|"")+)"|([^".,]*[^".,\s]))\s*([.,]|$)')
+_PART = regex(r'\s*(?:"((?:[^"]|"")+)"|([^".,]*[^".,\s]))\s*([.,]|$)')
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,6 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import socket
 from collections.abc import Iterable
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -274,7 +273,7 @@ def lock_directory(path: Path) -> int:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         started = datetime.now(UTC).isoformat(timespec="seconds")
-        text = f"pid {os.getpid()}\nhost {socket.gethostname()}\nsince {started}\n"
+        text = f"pid {os.getpid()}\nhost {os.uname().nodename}\nsince {started}\n"
         os.ftruncate(descriptor, 0)
         try:
             os.pwrite(descriptor, text.encode(), 0)
@@ -295,7 +294,7 @@ def _in_use(path: Path, file: Path) -> DirectoryInUseError:
     lines = file.read_text(errors="replace").splitlines()
     holder = dict(line.split(" ", 1) for line in lines if " " in line)
     pid = holder.get("pid", "unknown")
-    if pid == str(os.getpid()) and holder.get("host") == socket.gethostname():
+    if pid == str(os.getpid()) and holder.get("host") == os.uname().nodename:
         return DirectoryInUseError(
             f'the database at "{path}" is already open in this process (pid {pid})',
             hint="Use the database object that is open, or close it first.",

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 import threading
 import warnings
 import weakref
@@ -22,7 +23,8 @@ import _duckdb
 
 from .. import errors
 from ..forking import stays_here
-from ..types import Parameters, quote_identifier
+from ..lazy import regex
+from ..types import Column, Parameters, quote_identifier
 from . import interruption, long_intervals
 
 if TYPE_CHECKING:
@@ -87,6 +89,22 @@ def check_version(version: str = VERSION) -> None:
     )
 
 
+_AT_FIRST = (
+    # Rows travel between DuckDB's as Arrow: every type must come back as it was.
+    "SET GLOBAL arrow_lossless_conversion = true",
+    # With 1.5 decimals are as wide as DuckDB has them, and strings travel as views.
+    "SET GLOBAL arrow_output_version = '1.5'",
+    "SET GLOBAL produce_arrow_string_view = true",
+    # A checkpoint that DuckDB writes when it commits would have what the shard's log may not have on the disk yet.
+    "SET GLOBAL checkpoint_threshold = '1TB'",
+    # So would one that it writes when the program ends without closing the database.
+    "PRAGMA disable_checkpoint_on_shutdown",
+    "SET GLOBAL checkpoint_on_detach = 'ENABLED'",
+    # A table's name means a table, never a variable of the code that runs the statement.
+    "SET GLOBAL python_enable_replacements = false",
+)
+
+
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> Connection:
     """A new DuckDB instance in memory: the gateway, to which shards are attached.
 
@@ -100,18 +118,8 @@ def open_instance(threads: int | None = None, memory_limit: str | None = None) -
         settings["memory_limit"] = memory_limit
     try:
         connection = _duckdb.connect(":memory:", config=settings)
-        # Rows travel between DuckDB's as Arrow: every type must come back as it was.
-        connection.execute("SET GLOBAL arrow_lossless_conversion = true")
-        # With 1.5 decimals are as wide as DuckDB has them, and strings travel as views.
-        connection.execute("SET GLOBAL arrow_output_version = '1.5'")
-        connection.execute("SET GLOBAL produce_arrow_string_view = true")
-        # A checkpoint that DuckDB writes when it commits would have what the shard's log may not have on the disk yet.
-        connection.execute("SET GLOBAL checkpoint_threshold = '1TB'")
-        # So would one that it writes when the program ends without closing the database.
-        connection.execute("PRAGMA disable_checkpoint_on_shutdown")
-        connection.execute("SET GLOBAL checkpoint_on_detach = 'ENABLED'")
-        # A table's name means a table, never a variable of the code that runs the statement.
-        connection.execute("SET GLOBAL python_enable_replacements = false")
+        # One text, so that a thread that does it waits once, not for each, until those that run Python let it go on.
+        connection.execute(";".join(_AT_FIRST))
     except _duckdb.Error as error:
         raise translate(error) from None
     stays_here(connection)
@@ -298,6 +306,18 @@ def relation(
     return made
 
 
+def columns_without_relation(connection: Connection, sql: str) -> tuple[Column, ...] | None:
+    """The columns of a query without parameters, for who may not need its `relation`. Raises errors.Error.
+
+    None if only that can tell them, or if it is as cheap: once the package `duckdb` is loaded.
+    """
+    statement = None if "duckdb" in sys.modules else parse(connection, sql)
+    if statement is None or statement.type != _duckdb.StatementType.SELECT:
+        return None
+    names, types, _, _, is_deferred, _ = guarded(lambda: connection._bind(statement, with_writes=True), sql)
+    return None if is_deferred else tuple(map(Column, names, map(str, types)))
+
+
 def cast_columns(relation: Relation, types: Sequence[str], sql: str) -> Relation:
     """A relation with its columns as these types; `""` leaves one as it is. sql: as in `open_export`.
 
@@ -443,7 +463,7 @@ _BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (
     (_duckdb.InternalException, errors.InternalError, "XX000"),
 )
 
-_OWN_NAME_SUGGESTED = re.compile(r'\nDid you mean "duckraft_[^\n]*')
+_OWN_NAME_SUGGESTED = regex(r'\nDid you mean "duckraft_[^\n]*')
 _INVALIDATED = "has been invalidated"
 
 _BY_MESSAGE: tuple[tuple[str, str], ...] = (
@@ -484,9 +504,9 @@ _BY_MESSAGE: tuple[tuple[str, str], ...] = (
     ("25001", r"cannot start a transaction within a transaction"),
     ("25P01", r"no transaction is active"),
 )
-_SQLSTATES = tuple((state, re.compile(pattern, re.IGNORECASE)) for state, pattern in _BY_MESSAGE)
+_SQLSTATES = tuple((state, regex(pattern, re.IGNORECASE)) for state, pattern in _BY_MESSAGE)
 
-_LEADING_KIND = re.compile(r"^([A-Z][A-Za-z ]+) Error: ")
+_LEADING_KIND = regex(r"^([A-Z][A-Za-z ]+) Error: ")
 
 
 def translate(error: _duckdb.Error, sql: str = "") -> errors.Error:

@@ -5,9 +5,10 @@ Over a network, locks may not hold, a sync may come back before the data is safe
 
 from __future__ import annotations
 
-import logging
 import os
 from pathlib import Path
+
+from ..lazy import logger
 
 _MOUNTS = Path("/proc/self/mountinfo")
 _OF_NETWORKS = frozenset(
@@ -25,7 +26,7 @@ _OF_NETWORKS = frozenset(
     }
 )
 
-log = logging.getLogger("duckraft.storage")
+log = logger("duckraft.storage")
 
 
 def warn_of_network(path: Path) -> None:

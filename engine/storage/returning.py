@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
+from ..lazy import regex
 from ..types import Column, Parameters, Row
 from . import duck
 
@@ -24,7 +25,7 @@ WantsExact = Callable[[Sequence[Column]], bool | Sequence[str]]
 
 _BATCH_ROWS = 16_384
 _QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""
-_MOMENT = re.compile(
+_MOMENT = regex(
     rf"{_QUOTED}|\b(?:INTERVAL|DATE|TIME_NS|TIMESTAMPTZ_NS|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?)(?=[\[,)]|$)"
 )
 INEXACT = re.compile(r"\b(?:INTERVAL|DATE|TIME|TIMESTAMP|UNION|VARIANT)")

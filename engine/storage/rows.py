@@ -9,7 +9,6 @@ Leaves to others: what is done with the rows (`operations.py`).
 
 from __future__ import annotations
 
-import re
 import tempfile
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
@@ -19,7 +18,7 @@ from typing import TYPE_CHECKING, Literal
 from uuid import uuid4
 
 from ..errors import LogDamagedError, NotSupportedError, ProgrammingError
-from ..lazy import dataclass
+from ..lazy import dataclass, regex
 from ..types import quote_identifier, quote_string
 from . import duck
 
@@ -38,9 +37,9 @@ CHUNK_BYTES = 8 << 20
 _COMPRESSED_FROM_BYTES = 4096
 _BATCH_ROWS = 16_384
 _NEW_FILE = f"BLOCK_SIZE 16384, STORAGE_VERSION '{duck.STORAGE_VERSION}'"
-_QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
-_ENUM_COLUMN = re.compile(r"""ENUM\((?:'(?:[^']|'')*'(?:, )?)*\)""")
-_CHANGED_BY_ARROW = re.compile(r"\b(?:ENUM|TUPLE|UNION)\(|\b(?:AGGREGATE_STATE|VARIANT)\b")
+_QUOTED = regex(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
+_ENUM_COLUMN = regex(r"""ENUM\((?:'(?:[^']|'')*'(?:, )?)*\)""")
+_CHANGED_BY_ARROW = regex(r"\b(?:ENUM|TUPLE|UNION)\(|\b(?:AGGREGATE_STATE|VARIANT)\b")
 
 
 @dataclass(frozen=True, slots=True)

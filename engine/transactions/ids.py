@@ -7,7 +7,7 @@ ids apart even from those of an earlier process of the node whose clock was ahea
 
 from __future__ import annotations
 
-import secrets
+import random
 import threading
 import time
 from collections.abc import Callable
@@ -26,7 +26,7 @@ class TransactionIds:
         self._node = node
         self._clock_ns = clock_ns
         self._last_ns = 0
-        self._counter = secrets.randbelow(_COUNTERS)
+        self._counter = random.SystemRandom().randrange(_COUNTERS)
         self._lock = threading.Lock()
 
     def next(self) -> TransactionId:

@@ -13,6 +13,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from duckraft.engine.lazy import regex
 from duckraft.engine.types import Column, Row
 
 from .batch import Batch
@@ -26,9 +27,9 @@ if TYPE_CHECKING:
 VALUE_ROWS = 2048
 
 _NOT_IN_PYTHON = re.compile(r"\b(?:INTERVAL|DATE|TIME|VARIANT|GEOMETRY)")
-_NOT_IN_ARROW = re.compile(r"\b(?:U?HUGEINT|BIGNUM|BIT|TIME WITH TIME ZONE|TUPLE|UNION|VARIANT|GEOMETRY)\b")
+_NOT_IN_ARROW = regex(r"\b(?:U?HUGEINT|BIGNUM|BIT|TIME WITH TIME ZONE|TUPLE|UNION|VARIANT|GEOMETRY)\b")
 """They come as texts, but for a plain HUGEINT, the type of every sum of integers, which `arrow_batch.py` knows."""
-_OWN_JSON = re.compile(r"^(?:STRUCT|MAP|TUPLE|UNION|VARIANT|GEOMETRY)\b|\]$")
+_OWN_JSON = regex(r"^(?:STRUCT|MAP|TUPLE|UNION|VARIANT|GEOMETRY)\b|\]$")
 """Types of which only `values.py` makes JSON."""
 
 

@@ -6,6 +6,7 @@ import copy
 import dataclasses
 import inspect
 import pickle
+import re
 import sys
 from collections.abc import Callable
 from typing import Any, ClassVar
@@ -23,6 +24,9 @@ def written() -> type:
         x: int
         y: int = 2
         tags: tuple[str, ...] = dataclasses.field(default_factory=tuple, compare=False, repr=False)
+        seen: list[int] = dataclasses.field(default_factory=list, init=False, compare=False)
+        unit: str = dataclasses.field(default="m", init=False)
+        note: str = dataclasses.field(default="", kw_only=True)
 
         def __post_init__(self) -> None:
             if self.x < 0:
@@ -55,6 +59,9 @@ USES: dict[str, Callable[[Any], object]] = {
     "set": lambda point: setattr(point(1), "x", 2),
     "set another": lambda point: setattr(point(1), "z", 2),
     "delete": lambda point: delattr(point(1), "x"),
+    "by name": lambda point: repr(point(x=1, note="a")),
+    "too many": lambda point: point(1, 2, (), "a"),
+    "own list": lambda point: point(1).seen is point(1).seen,
     "too few": lambda point: point(),
     "post init": lambda point: point(-1),
     "fields": lambda point: [(one.name, one.default) for one in dataclasses.fields(point)],
@@ -125,3 +132,23 @@ def test_all_that_waits_in_the_modules_of_this_run_compiles() -> None:
     assert classes
     for one in classes:
         assert inspect.isfunction(one.__init__)
+        assert inspect.isfunction(one.__repr__)
+    for value in values:
+        if type(value) is type(lazy.regex("")):
+            assert hasattr(value, "match") or hasattr(value, "warning")
+
+
+def test_a_pattern_is_compiled_when_it_is_used() -> None:
+    wrong, right = lazy.regex("("), lazy.regex("(a+)b", re.IGNORECASE)
+    assert (right.sub(r"\1", "xAAB"), right.findall("ab aab"), right.pattern) == ("xAA", ["a", "aa"], "(a+)b")
+    with pytest.raises(re.error):
+        wrong.match("")
+
+
+def test_a_logger_tells_by_its_name_and_from_the_line_that_called_it(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    lazy.logger("duckraft.test").warning("%d of them", 2)
+    assert [(one.name, one.message, one.pathname) for one in caplog.records] == [
+        ("duckraft.test", "2 of them", __file__)
+    ]

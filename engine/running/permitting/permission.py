@@ -9,7 +9,6 @@ Leaves to others: what rights there are (`access`), what each kind of statement 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
@@ -23,6 +22,7 @@ from ...errors import Error
 from ...gateway import closed_files
 from ...gateway.access_control import EMBEDDED
 from ...gateway.own_settings import OWN
+from ...lazy import regex
 from ...sql.classify import StatementKind
 from ...sql.explain import parse_explain
 from ...sql.lexer import Kind, Lexeme, scan, significant
@@ -35,11 +35,11 @@ from .uses import unreadable
 if TYPE_CHECKING:
     from ..context import Context
 
-_ODD_BLANKS = re.compile("[\xa0\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff]")
-_QUOTED = re.compile(r"""'[^']*(?:''[^']*)*'|"[^"]*\"""")
-_HARD_TO_QUOTE = re.compile(r"\\|--|/\*")
+_ODD_BLANKS = regex("[\xa0\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff]")
+_QUOTED = regex(r"""'[^']*(?:''[^']*)*'|"[^"]*\"""")
+_HARD_TO_QUOTE = regex(r"\\|--|/\*")
 """Behind an escape or a comment it takes more to tell where a text ends."""
-_DOLLAR_QUOTE = re.compile(r"\$(?!\d)")
+_DOLLAR_QUOTE = regex(r"\$(?!\d)")
 _COMPARISONS = frozenset({"=", "<", ">", "<=", ">=", "<>", "!="})
 _MAKES = frozenset(
     {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
