@@ -10,6 +10,7 @@ import click
 from tests.cluster.trouble import OF_A_PROCESS, Fault
 
 from . import (
+    cache,
     contention,
     failover,
     flood,
@@ -170,6 +171,15 @@ def keys_command(shards: int, rows: int, runs: int, iterations: int) -> None:
 def route_command(shards: int, iterations: int) -> None:
     """Plan the selection of one row."""
     route.run(shards, iterations)
+
+
+@main.command("cache")
+@_shards
+@click.option("--rows", default=5_000_000, show_default=True, type=click.IntRange(min=1))
+@click.option("--runs", default=15, show_default=True, type=click.IntRange(min=1))
+def cache_command(shards: int, rows: int, runs: int) -> None:
+    """Ask with and without the result cache; run a query by its first plan and by the one it has learned."""
+    cache.run(shards, rows, runs)
 
 
 @main.command("point")
