@@ -25,7 +25,7 @@ from .. import errors
 from ..forking import stays_here
 from ..lazy import regex
 from ..types import Column, Parameters, quote_identifier
-from . import interruption, long_intervals
+from . import interruption, long_intervals, views
 
 if TYPE_CHECKING:
     import duckdb
@@ -243,15 +243,20 @@ def unordered(instance: Connection) -> Iterator[None]:
 
 
 def arrow_stream(
-    connection: Connection, sql: str, parameters: Parameters, batch_rows: int
+    connection: Connection, sql: str, parameters: Parameters, batch_rows: int, *, plain_texts: bool = False
 ) -> Generator[pa.RecordBatch, None, None]:
-    """The rows of a query as an Arrow stream of batches of about `batch_rows`. Raises errors.Error."""
+    """The rows of a query as an Arrow stream of batches of about `batch_rows`. Raises errors.Error.
+
+    plain_texts: whether texts come with offsets, not as views. DuckDB makes and reads those in half the time.
+    """
     import pyarrow as pa
 
     interruption.check()
-    _export(connection, exported=False)
+    _export(connection, _PLAIN_TEXTS if plain_texts else _EXACT)
     try:
-        yield from _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows)
+        # The reader has no name: an error would keep it open by this frame.
+        for batch in _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows):
+            yield views.within_reach(batch)
     except _duckdb.Error as error:
         raise translate(error, sql) from None
     except (OSError, pa.ArrowException) as error:
@@ -286,7 +291,7 @@ def abandon(connection: Connection) -> None:
 def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa.Schema:
     """The schema that `arrow_stream` of this query would have. Raises errors.Error."""
     sql = f"SELECT * FROM ({sql}) LIMIT 0"
-    _export(connection, exported=False)
+    _export(connection, _EXACT)
     try:
         return _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader().schema
     except _duckdb.Error as error:
@@ -339,7 +344,7 @@ def open_export(
     `guarded`.
     """
     interruption.check()
-    _export(connection, exported=not is_exact)
+    _export(connection, _EXACT if is_exact else _AS_CLIENT)
     return guarded(
         lambda: (_for_exact_arrow(relation) if is_exact else relation).to_arrow_reader(batch_rows), sql
     )
@@ -394,12 +399,12 @@ def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa
 
 def prepare_export(connection: Connection) -> None:
     """Have `is_exporting` hold for the next statement. Raises errors.Error."""
-    _export(connection, exported=True)
+    _export(connection, _AS_CLIENT)
 
 
 def is_exporting(connection: Connection) -> bool:
     """Whether the rows that wait on a connection would leave it as the Arrow that DuckDB's client exports."""
-    return _exporting.get(connection) is True
+    return _exporting.get(connection) == _AS_CLIENT
 
 
 _EXPORTED = {
@@ -409,21 +414,27 @@ _EXPORTED = {
 }
 """What DuckDB's client has where nothing is set: types that all readers of Arrow know. `open_instance` sets others."""
 
-_exporting: weakref.WeakKeyDictionary[Connection, bool | None] = weakref.WeakKeyDictionary()
-"""Whether `_EXPORTED` holds on a connection, which at first it does not. None: in part, after a cancel."""
+_EXACT: frozenset[str] = frozenset()
+_PLAIN_TEXTS = frozenset({"produce_arrow_string_view"})
+_AS_CLIENT = frozenset(_EXPORTED)
+
+_exporting: weakref.WeakKeyDictionary[Connection, frozenset[str] | None] = weakref.WeakKeyDictionary()
+"""Which of `_EXPORTED` hold on a connection: at first none. None: nobody knows, after a cancel."""
 
 
-def _export(connection: Connection, *, exported: bool) -> None:
-    """Let values leave a connection as Arrow as `_EXPORTED` says, or so that every type comes back as it was.
+def _export(connection: Connection, wanted: frozenset[str]) -> None:
+    """Have these of `_EXPORTED` hold on a connection, and no others.
 
-    It stays so; a change takes some 0.4 ms. Raises errors.Error.
+    It stays so; a change takes some 0.1 ms for each. Raises errors.Error.
     """
-    if _exporting.get(connection, False) is exported:
+    found = _exporting.get(connection, _EXACT)
+    if found == wanted:
         return
     _exporting[connection] = None
-    for name, value in _EXPORTED.items():
-        execute(connection, f"SET SESSION {name} = {value}" if exported else f"RESET SESSION {name}")
-    _exporting[connection] = exported
+    for name in _EXPORTED if found is None else found ^ wanted:
+        change = f"SET SESSION {name} = {_EXPORTED[name]}" if name in wanted else f"RESET SESSION {name}"
+        execute(connection, change)
+    _exporting[connection] = wanted
 
 
 def guarded(call: Callable[[], _T], sql: str = "") -> _T:

@@ -44,6 +44,7 @@ __all__ = ["Entry", "EntryKind", "ShardLog"]
 
 SEGMENT_BYTES = 64 << 20
 _PREALLOCATED_BYTES = 1 << 20
+_WRITTEN_EARLY_BYTES = 1 << 20
 
 Sync = Callable[[int], None]
 
@@ -408,6 +409,10 @@ class ShardLog:
             write_at(self._descriptor, parts, segment.end, total_bytes)
         except OSError as error:
             self._cut(segment, error)
+        if total_bytes >= _WRITTEN_EARLY_BYTES:
+            # Linux takes this as the word to begin writing, and waits for nothing: the next `sync` finds little to do.
+            with suppress(OSError):
+                os.posix_fadvise(self._descriptor, segment.end, total_bytes, os.POSIX_FADV_DONTNEED)
 
     def _allocate(self, end: int) -> None:
         """Have the file system set space aside, since an fsync that need not make the file longer is faster."""

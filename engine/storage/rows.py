@@ -97,11 +97,18 @@ def arrow_rows(batches: Sequence[pa.RecordBatch]) -> Rows:
 
     size = sum(batch.nbytes for batch in batches)
     options = pa.ipc.IpcWriteOptions(compression="lz4" if size >= _COMPRESSED_FROM_BYTES else None)
-    sink = pa.BufferOutputStream()
+    sink = _Written()
     with pa.ipc.new_stream(sink, batches[0].schema, options=options) as writer:
         for batch in batches:
             writer.write_batch(batch)
-    return Rows("arrow", sink.getvalue().to_pybytes())
+    return Rows("arrow", b"".join(sink))
+
+
+class _Written(list[bytes]):
+    """A file that keeps the buffers it is given. Arrow's own would copy them, and again whenever it grows."""
+
+    closed = False
+    write = list.append
 
 
 def compact(batch: pa.RecordBatch) -> pa.RecordBatch:

@@ -30,15 +30,21 @@ from ...threads import start_thread
 from ...transactions.writer import ShardWriter
 from .job import Load, Loaded, no_shard
 from .repeated import repeated_rows
+from .scatter import Piece, deal, scatter
 from .staged import load_staged, must_be_staged
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from .scatter import Piece
-
 BATCH_ROWS = 122_880
 """DuckDB's row group: smaller batches cost more for each row, larger ones only memory."""
+
+BATCH_BYTES = 32 << 20
+"""With so many a batch ends before it has all its rows."""
+
+READ_ROWS = 20_480
+"""How many rows are asked of DuckDB at a time. It has the kernel clear new pages for each large batch, which takes five
+times as long as joining small ones; and the texts of a column can have no more than 2 GB in one."""
 
 QUEUED_BATCHES = 4
 _POLL_S = 0.05
@@ -64,7 +70,7 @@ def load(connections: SessionConnections, writers: dict[int, ShardWriter], job: 
 
 
 def _feed(
-    batches: Generator[tuple[int, Piece], None, None],
+    batches: Generator[tuple[int, pa.RecordBatch], None, None],
     lanes: dict[int, _Lane],
     failed: threading.Event,
     give_up_order: Callable[[], None],
@@ -88,37 +94,59 @@ def _feed(
         raise
     finally:
         batches.close()
+        # All first: a writer compresses most of its last rows only when it knows that they are the last.
         for lane in lanes.values():
-            lane.finish()
+            lane.end()
+        for lane in lanes.values():
+            lane.join()
 
 
-def _batches(reader: duck.Connection, job: Load) -> Generator[tuple[int, Piece], None, None]:
+def _batches(reader: duck.Connection, job: Load) -> Generator[tuple[int, pa.RecordBatch], None, None]:
     """(shard, rows) pieces of the query's result, in order."""
-    from .scatter import Piece, deal, scatter
+    import numpy as np
 
     strategy = job.table.strategy
     if isinstance(strategy, SpreadStrategy):
         dealt = job.dealt
         for batch in _arrow(reader, job, job.query):
-            yield from deal(batch, dealt, strategy.shard_count)
+            yield from _gathered(deal(batch, dealt, strategy.shard_count))
             dealt += batch.num_rows
     elif strategy.shard_count == 1 and not strategy.key:
         for batch in _arrow(reader, job, job.query):
-            yield 0, Piece(batch)
+            yield 0, batch
     else:
         for batch in _arrow(reader, job, job.numbered_query()):
             numbers = batch.column(batch.num_columns - 1)
             rows = batch.select(range(batch.num_columns - 1))
             if numbers.null_count:
                 raise _no_shard(job, rows, numbers)
-            yield from scatter(rows, numbers.to_numpy(), strategy.shard_count)
+            # Not by `to_numpy`, which loads pandas.
+            shards = np.frombuffer(numbers.buffers()[1], np.uint16)[numbers.offset :][: len(numbers)]
+            yield from _gathered(scatter(rows, shards, strategy.shard_count))
+
+
+def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch]]:
+    """All at once, before the reader waits for a lane: from memory it takes a third longer than from the caches."""
+    return [(shard, piece.gathered()) for shard, piece in pieces]
 
 
 def _arrow(reader: duck.Connection, job: Load, sql: str) -> Iterator[pa.RecordBatch]:
-    """The rows of a query as Arrow batches, empty ones left out."""
-    for batch in duck.arrow_stream(reader, sql, parameters_in(sql, job.parameters), BATCH_ROWS):
-        if batch.num_rows:
-            yield batch
+    """The rows of a query as Arrow batches of about `BATCH_ROWS` or `BATCH_BYTES`, none of them empty."""
+    import pyarrow as pa
+
+    waiting: list[pa.RecordBatch] = []
+    rows = size_bytes = 0
+    parameters = parameters_in(sql, job.parameters)
+    for batch in duck.arrow_stream(reader, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True):
+        waiting.append(batch)
+        rows += batch.num_rows
+        size_bytes += batch.get_total_buffer_size()
+        if rows >= BATCH_ROWS or size_bytes >= BATCH_BYTES:
+            whole = pa.concat_batches(waiting) if len(waiting) > 1 else batch
+            waiting, rows, size_bytes = [], 0, 0
+            yield whole
+    if rows:
+        yield pa.concat_batches(waiting) if len(waiting) > 1 else waiting[0]
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:
@@ -157,20 +185,18 @@ class _Lane:
         self._connection = writer.connection
         self._writer = writer
         self._job = job
-        self._queue: queue.Queue[Piece | None] = queue.Queue(QUEUED_BATCHES)
+        self._queue: queue.Queue[pa.RecordBatch | None] = queue.Queue(QUEUED_BATCHES)
         self._failed = failed
         self._chunks = _Chunks(shard, job, writer) if writer.recording else None
         self._keys: list[pa.RecordBatch] = []
         """The unique columns of its rows, where these must be counted."""
         self._thread: threading.Thread | None = None
 
-    def put(self, piece: Piece) -> None:
+    def put(self, piece: pa.RecordBatch) -> None:
         """Hand over some rows; waits while the writer is behind, unless something failed."""
         if self._thread is None:
             run = contextvars.copy_context().run
-            self._thread = start_thread(
-                run, self._write, piece.batch.schema, name=f"duckraft-load-{self._shard}"
-            )
+            self._thread = start_thread(run, self._write, piece.schema, name=f"duckraft-load-{self._shard}")
         while not self._failed.is_set():
             try:
                 self._queue.put(piece, timeout=_POLL_S)
@@ -178,20 +204,21 @@ class _Lane:
             except queue.Full:
                 continue
 
-    def finish(self) -> None:
-        """Tell the writer that nothing more comes, and wait for it."""
-        if self._thread is None:
-            return
-        while self._thread.is_alive():
+    def end(self) -> None:
+        """Tell the writer that nothing more comes."""
+        while self._thread is not None and self._thread.is_alive():
             try:
                 self._queue.put(None, timeout=_POLL_S)
-                break
+                return
             except queue.Full:
                 continue
-        self._thread.join()
+
+    def join(self) -> None:
+        """Wait for the writer."""
+        if self._thread is not None:
+            self._thread.join()
 
     def _write(self, schema: pa.Schema) -> None:
-
         job = self._job
         sql = job.insert_sql(self._shard, f"SELECT * FROM {ROWS_NAME}")
         try:
@@ -264,7 +291,7 @@ def _with_keys_kept(
 
 
 def _arriving(
-    batches: queue.Queue[Piece | None], failed: threading.Event, done: Work, chunks: _Chunks | None
+    batches: queue.Queue[pa.RecordBatch | None], failed: threading.Event, done: Work, chunks: _Chunks | None
 ) -> Iterator[pa.RecordBatch]:
     """The batches of a lane. done: told of the time it waits for them. chunks: gets them too.
 
@@ -273,14 +300,13 @@ def _arriving(
     while True:
         try:
             with done.waiting():
-                piece = batches.get(timeout=_POLL_S)
+                batch = batches.get(timeout=_POLL_S)
         except queue.Empty:
             if failed.is_set():
                 return
             continue
-        if piece is None:
+        if batch is None:
             return
-        batch = piece.gathered()
         done.rows += batch.num_rows
         if chunks is not None:
             chunks.add(batch)

@@ -1,7 +1,6 @@
 """One Arrow batch cut into a piece for each shard.
 
-Promises: every row goes into exactly one piece and keeps its order there. Fixed-width columns, string views among
-them, are gathered by numpy: measured on lineitem, several times as fast as Arrow's own `take`.
+Promises: every row goes into exactly one piece and keeps its order there.
 Leaves to others: which row belongs where.
 """
 
@@ -11,14 +10,18 @@ from typing import TYPE_CHECKING, Any
 
 from ...errors import invariant
 from ...lazy import dataclass
+from ...storage.views import is_view
 
 if TYPE_CHECKING:
     import numpy as np
     import numpy.typing as npt
     import pyarrow as pa
 
-    Indices = npt.NDArray[np.intp]
+    Indices = npt.NDArray[np.int64]
     ShardNumbers = npt.NDArray[np.integer[Any]]
+
+_VIEW = "c16"
+"""The 16 bytes of a view as a complex number, the widest element that numpy copies in one step."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,12 +32,20 @@ class Piece:
     rows: Indices | None = None
 
     def gathered(self) -> pa.RecordBatch:
-        """The rows as a batch of their own. This is what costs: each writer does it for itself, beside the others."""
+        """The rows as a batch of their own. This is what costs, and least while the batch is in the caches."""
         import pyarrow as pa
+        import pyarrow.compute as compute
 
         if self.rows is None:
             return self.batch
-        columns = [_gather(column, self.rows) for column in self.batch.columns]
+        # Not by `pa.array`, which loads pandas.
+        rows = pa.Array.from_buffers(pa.int64(), len(self.rows), [None, pa.py_buffer(self.rows)])
+        if not any(map(is_view, self.batch.schema.types)):
+            return compute.take(self.batch, rows, boundscheck=False)
+        columns = [
+            _gather_views(column, self.rows) if is_view(column.type) else column.take(rows)
+            for column in self.batch.columns
+        ]
         return pa.RecordBatch.from_arrays(columns, schema=self.batch.schema)
 
 
@@ -48,7 +59,7 @@ def scatter(batch: pa.RecordBatch, shard_numbers: ShardNumbers, shard_count: int
     if len(filled) == 1:
         return [(int(filled[0]), Piece(batch))]
     # A stable sort of small integers is a radix sort: linear in the rows.
-    order = np.argsort(shard_numbers, kind="stable")
+    order = np.argsort(shard_numbers, kind="stable").astype(np.int64, copy=False)
     pieces: list[tuple[int, Piece]] = []
     start = 0
     for shard in filled:
@@ -74,37 +85,15 @@ def deal(batch: pa.RecordBatch, dealt: int, shard_count: int) -> list[tuple[int,
     return pieces
 
 
-def _gather(column: pa.Array, rows: Indices) -> pa.Array:
-    """The values of `column` at these positions."""
+def _gather_views(column: pa.Array, rows: Indices) -> pa.Array:
+    """The values at these positions of a column of views, which Arrow's `take` does not know."""
     import numpy as np
     import pyarrow as pa
 
-    width = _fixed_width(column.type)
-    if width is None:
-        return column.take(pa.array(rows))
     _, data, *others = column.buffers()
-    values = np.frombuffer(data, dtype=_WORDS[width], count=len(column), offset=column.offset * width)
+    views = np.frombuffer(data, dtype=_VIEW, count=column.offset + len(column))[column.offset :]
     validity = None
     if column.null_count:
         valid = column.is_valid().to_numpy(zero_copy_only=False)
         validity = pa.py_buffer(np.packbits(valid.take(rows), bitorder="little"))
-    taken = pa.py_buffer(values.take(rows))
-    return pa.Array.from_buffers(column.type, len(rows), [validity, taken, *others])
-
-
-# 16 bytes are moved as one complex number, the widest element that numpy copies in one step.
-_WORDS = {1: "i1", 2: "i2", 4: "i4", 8: "i8", 16: "c16"}
-
-
-def _fixed_width(kind: pa.DataType) -> int | None:
-    """Bytes per value where values can be moved as plain words: nothing nested, no bits; else None."""
-    import pyarrow.types as kinds
-
-    if kinds.is_nested(kind) or kinds.is_boolean(kind) or kinds.is_dictionary(kind):
-        return None
-    if kinds.is_string_view(kind) or kinds.is_binary_view(kind):
-        return 16
-    if kinds.is_primitive(kind) or kinds.is_decimal(kind):
-        width: int = kind.bit_width // 8
-        return width if width in _WORDS else None
-    return None
+    return pa.Array.from_buffers(column.type, len(rows), [validity, pa.py_buffer(views.take(rows)), *others])

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import threading
 
+import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.running.changing import load
-from duckraft.engine.running.changing.scatter import Piece
 from duckraft.engine.session import Session
+from duckraft.engine.storage import views
 from tests.engine.gateway.support import contents, error_of, rows
 
 
@@ -57,7 +58,7 @@ def test_queues_are_bounded(session: Session, monkeypatch: pytest.MonkeyPatch) -
     deepest = 0
     put = load._Lane.put
 
-    def watched(lane: load._Lane, piece: Piece) -> None:
+    def watched(lane: load._Lane, piece: pa.RecordBatch) -> None:
         nonlocal deepest
         put(lane, piece)
         deepest = max(deepest, lane._queue.qsize())
@@ -88,7 +89,7 @@ def test_cancelling_a_load_undoes_it(session: Session) -> None:
     started = threading.Event()
     put = load._Lane.put
 
-    def announce(lane: load._Lane, piece: Piece) -> None:
+    def announce(lane: load._Lane, piece: pa.RecordBatch) -> None:
         started.set()
         put(lane, piece)
 
@@ -117,3 +118,42 @@ def test_macros_of_the_user_do_not_decide_where_rows_go(session: Session, kind: 
     for (value,) in session.execute("SELECT DISTINCT k FROM placed").fetchall():
         found = session.execute("SELECT count(*) FROM placed WHERE k = ?", [value]).fetchall()
         assert found != [(0,)], value
+
+
+def test_wide_rows_come_in_smaller_batches(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load, "BATCH_ROWS", 100_000)
+    monkeypatch.setattr(load, "READ_ROWS", 2048)
+    monkeypatch.setattr(load, "BATCH_BYTES", 3_000_000)
+    session.execute("CREATE TABLE t (k INT, v VARCHAR) REFERENCE")
+    counts: list[int] = []
+    put = load._Lane.put
+
+    def counted(lane: load._Lane, piece: pa.RecordBatch) -> None:
+        counts.append(piece.num_rows)
+        put(lane, piece)
+
+    monkeypatch.setattr(load._Lane, "put", counted)
+    session.execute("INSERT INTO t SELECT range, repeat('x', 1000) FROM range(10000)")
+    assert counts == [4096, 4096, 1808]
+
+
+def test_batches_that_are_joined_keep_every_value(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load, "BATCH_ROWS", 6144)
+    monkeypatch.setattr(load, "READ_ROWS", 2048)
+    query = (
+        "SELECT i AS k, nullif(repeat('ü', i % 20), '') AS text, encode(text) AS bytes, i % 3 = 0 AS flag,"
+        " CAST(if(i < 3000, 'a', 'b') AS ENUM('b', 'a')) AS kind, md5(i::VARCHAR)::UUID AS id, i::HUGEINT << 70 AS huge"
+        " FROM range(10000) t(i)"
+    )
+    session.execute(f"CREATE TABLE t SHARD BY HASH (k) AS {query}")
+    assert rows(session, "FROM t ORDER BY k") == rows(session, query)
+
+
+def test_bytes_beyond_the_reach_of_views_are_refused(
+    session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(views, "REACH_BYTES", 100_000)
+    session.execute("CREATE TABLE t (k INT, v BLOB) SHARD BY HASH (k)")
+    error = error_of(session, "INSERT INTO t SELECT range, encode(repeat('x', 100)) FROM range(3000)")
+    assert (error.sqlstate, '"v"' in error.message) == ("54000", True)
+    assert rows(session, "SELECT count(*) FROM t") == [(0,)]
