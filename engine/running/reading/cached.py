@@ -141,7 +141,7 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
     values = _text_of(dict(parameters) if isinstance(parameters, Mapping) else parameters)
     if values is None:
         return "a parameter is of a type that is not compared"
-    sql = sql.strip().removesuffix(";")
+    sql = sql.strip(" \t\r\n").removesuffix(";")
     if len(sql) + len(values) > LONGEST_TEXT:
         return "it is too long"
     reads = _reads(context, sql, definitions)
@@ -186,7 +186,8 @@ def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
     key = catalog.version, has_foreign, sql if shape is None else shape[0]
     reads = known.get(key)
     if reads is None:
-        reads = reads_of(context.connections.gateway, catalog, sql, has_foreign=has_foreign)
+        with gateway.asking(about_rows=False) as connection:
+            reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
         if len(known) >= _SHAPES:
             known.clear()
         if _definitions(gateway) == definitions:
