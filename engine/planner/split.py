@@ -20,7 +20,7 @@ from typing import Any
 from sqlglot import exp
 
 from ..types import Column, quote_identifier
-from .aggregate import Grouping, grouping_of, groups_stay_apart, not_mergeable
+from .aggregate import Grouping, counted_in, grouping_of, groups_stay_apart, not_mergeable
 from .analysis import TableRef
 from .binder import Binder
 from .block import Block, as_block, render
@@ -198,7 +198,8 @@ def _has_many_groups(block: Block, grouping: Grouping, binder: Binder) -> bool:
         return False
     groups = ", ".join(group.sql(dialect=DIALECT) for group in grouping.groups)
     rows = binder.estimated_rows(
-        f"SELECT 1{_source(block.select).sql(dialect=DIALECT)[8:]} GROUP BY {groups}"
+        f"SELECT 1{_source(block.select).sql(dialect=DIALECT)[8:]} GROUP BY {groups}",
+        counted_in(block.select, grouping),
     )
     return rows is not None and rows > MOST_GROUPS
 
@@ -214,7 +215,8 @@ def _answered_rows(block: Block, grouping: Grouping, binder: Binder) -> int:
     groups = ", ".join(group.sql(dialect=DIALECT) for group in grouping.groups)
     behind = f" GROUP BY {groups}" if groups else ""
     # DuckDB expects nothing of tables that are empty, but a plan is kept while they fill.
-    return max(1, binder.estimated_rows(f"SELECT 1{_source(select).sql(dialect=DIALECT)[8:]}{behind}") or 0)
+    sql = f"SELECT 1{_source(select).sql(dialect=DIALECT)[8:]}{behind}"
+    return max(1, binder.estimated_rows(sql, counted_in(select, grouping)) or 0)
 
 
 def _source(select: exp.Select) -> exp.Select:
