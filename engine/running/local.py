@@ -7,6 +7,7 @@ from ..gateway.composed import Composed, execute
 from ..gateway.home import HOME
 from ..results.result import Result, columns_of
 from ..sql.classify import OF_THE_MOMENT, StatementKind
+from ..sql.copy_to import parse_copy_to
 from ..sql.lexer import significant
 from ..sql.names import name_at
 from ..sql.shown_list import parse_shown_list
@@ -16,7 +17,7 @@ from ..system_tables.filling import fill_list, fill_system_tables
 from ..types import Parameters
 from .configuring import paths, profiling
 from .context import Context
-from .reading.memory import make_room
+from .reading.memory import room_for
 from .reading.row_numbers import with_rowids
 
 _VERBS = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
@@ -32,11 +33,12 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
     if statement.kind is StatementKind.COPY_TO:
         from .files.writing_parquet import copy_exactly  # Late: most sessions write no files.
 
-        _make_room(context, sql)
         sql = with_rowids(context, sql)
-        return copy_exactly(
-            context, sql, parameters, lambda text, used: _run(context, statement.in_words(text), used)
-        )
+        parts = parse_copy_to(sql)
+        with room_for(context.gateway, context.connections, "" if parts is None else parts.query, parameters):
+            return copy_exactly(
+                context, sql, parameters, lambda text, used: _run(context, statement.in_words(text), used)
+            )
     return _run(context, statement, parameters)
 
 
@@ -50,18 +52,6 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
         count = duck.guarded(connection.fetchall)[0][0]
         return Result((), f"COPY {count}", rowcount=count)
     return Result(columns, tag, source=connection)
-
-
-def _make_room(context: Context, sql: str) -> None:
-    """As `make_room` for a query whose tables stand in its text alone: any may be among them."""
-    counts = {table: table.strategy.shard_count for table in context.gateway.catalog.ready_tables()}
-    bytes_of = context.gateway.statistics.recent_bytes
-    make_room(
-        context.connections.gateway,
-        sql,
-        max(counts.values(), default=1),
-        lambda: sum(bytes_of(table, shard) for table, count in counts.items() for shard in range(count)),
-    )
 
 
 def show_catalog(context: Context, statement: Statement, parameters: Parameters) -> Result:

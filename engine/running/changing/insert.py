@@ -32,6 +32,7 @@ from ...sql.sequences import draws
 from ...storage import duck
 from ...storage.operations import Operation
 from ...types import Column, Parameters, quote_identifier
+from ..reading.memory import room_for
 from .columns import drawing_defaults, insertable_columns, row_count
 from .conflict import (
     as_update,
@@ -269,7 +270,8 @@ def load_all(gateway: Gateway, connections: SessionConnections, job: Load) -> Re
     job = replace(job, settings=settings_for(gateway, connections, job.table, job.tail, job.parameters))
     with connections.transactions.atomic(job.table.homes) as writers:
         by_shard = {shard: writers[number] for shard, number in enumerate(job.table.placements)}
-        loaded = load(connections, by_shard, job)
+        with room_for(gateway, connections, job.query, job.parameters):
+            loaded = load(connections, by_shard, job)
     if loaded.lost:
         tell_repeated(connections, job.table, job.unique, loaded.lost)
     tag = f"INSERT 0 {loaded.count}"

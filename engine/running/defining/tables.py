@@ -43,6 +43,7 @@ from ...storage.rows import Rows
 from ...types import Parameters, quote_identifier
 from ..changing.job import Load
 from ..changing.load import load
+from ..reading.memory import room_for
 from .constraint_names import some_names
 from .declaring import copied_columns, with_declared
 from .foreign_keys import check_is_not_parent
@@ -340,7 +341,8 @@ def _make(creation: _Creation, table: Table) -> int | None:
     with connections.transactions.atomic(table.homes) as writers:
         by_shard = {number: writers[home] for number, home in enumerate(table.placements)}
         job = Load(table, tuple(column.name for column in table.columns), query, creation.parameters)
-        return load(connections, by_shard, job).count
+        with room_for(gateway, connections, query, creation.parameters):
+            return load(connections, by_shard, job).count
 
 
 def created(count: int | None) -> Result:

@@ -1,24 +1,213 @@
-"""Memory for sorts over several shards.
+"""Memory for sorts, joins and groupings over several shards.
 
-DuckDB reads the parts of a UNION ALL one after the other, and each leaves its rows sorted. As long as they seem to fit
-into memory a sort keeps them there for good, and only with a later part it learns that they do not. So where much is
-sorted, the memory for intermediate results is limited from the start to what leaves room for each part.
-Promises: a sort over shards takes about the memory that it takes over one table. What fits into memory with ease, and
-what a user has limited himself, is left alone.
+DuckDB gives each branch of a UNION ALL states of its own in the operator above it, and keeps those of the finished
+branches in memory: sorted runs, partitions of a join's rows. It decides whether to go to disk by the branch that it is
+reading, so it learns too late. Where memory is short, each table is therefore read through a *funnel*: one stream of
+the rows of all shards, above which DuckDB sees what it would see of one table. That costs a copy of each row, and the
+filters that joins hand down to scans.
+Promises: a funnel changes no answer. What fits into memory with ease runs without, and is asked nothing more.
+Leaves to others: how much DuckDB expects to keep (`appetite.py`).
 """
 
 from __future__ import annotations
 
 import re
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from typing import TYPE_CHECKING
 
+from ...errors import Error, OperationalError
+from ...gateway.connections.reach import reached
+from ...planner.spreading import bytes_read
+from ...results.opening import Opening
+from ...shards.binding import rows_name
+from ...sql.fingerprint import fingerprint
+from ...sql.parameters import parameters_in
 from ...storage import duck
+from ...types import Parameters, quote_identifier
+
+if TYPE_CHECKING:
+    from ...catalog.model import Table
+    from ...gateway.connections import SessionConnections
+    from ...gateway.gateway import Gateway
+    from ...planner.plan import Plan
+    from ...results.result import Result
+    from ..context import Context
+
+_OUT_OF_MEMORY = "53200"
+_FITTING = 8
+"""What is read so many times fits with all that DuckDB keeps beside each row."""
+_SHAPES = 1024
+_LIMIT = "SELECT TRY(system.main.parse_formatted_bytes(system.main.current_setting('memory_limit')))"
+_TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE database_name = 'temp'"
+
+_FUNNEL = "WITH shards AS MATERIALIZED (FROM {rows}) SELECT shards.* FROM shards, (SELECT system.main.unnest([true]))"
+"""The rows of such a CTE stream. DuckDB pushes them straight into what reads them, branch by branch, unless there is an
+operator for which it cannot: then they pass a bounded buffer. A cross product is one, and lets conditions through."""
+
+
+def run_in_room(
+    context: Context, plan: Plan, sql: str, parameters: Parameters, run_plan: Callable[[], Result]
+) -> Result:
+    """Start a query: by its plan, or through funnels if memory is expected to be short, or turns out to be.
+
+    Raises errors.Error.
+    """
+    gateway, connections = context.gateway, context.connections
+    if plan.fragments() and not plan.reads_more:
+        read = bytes_read(plan, gateway.statistics.recent_bytes)
+    else:
+        read = _bytes_in(gateway, _sharded_tables(gateway, sql))
+    # An error ends a snapshot that is held, and a stream that the program has lent can be read once.
+    is_final = connections.snapshots.is_held or bool(context.borrowed)
+    if not gateway.shared(_Room).is_short(connections, sql, parameters, read, is_final=is_final):
+        try:
+            return run_plan()
+        except OperationalError as error:
+            if error.sqlstate != _OUT_OF_MEMORY or is_final or not _sharded_tables(gateway, sql):
+                raise
+    return _run_funnelled(context, sql, parameters)
+
+
+@contextmanager
+def room_for(
+    gateway: Gateway, connections: SessionConnections, query: str, parameters: Parameters
+) -> Iterator[None]:
+    """Have funnels, if a query is expected to need them, while the block runs it on the connection to the gateway.
+
+    parameters: of the whole statement. Raises errors.Error.
+    """
+    tables = _sharded_tables(gateway, query)
+    with closing(_Funnels(connections.gateway, tables)) as funnels:
+        if tables and gateway.shared(_Room).is_short(
+            connections, query, parameters_in(query, parameters), _bytes_in(gateway, tables), is_final=True
+        ):
+            funnels.open()
+        yield
+
+
+def _run_funnelled(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Run the user's own text over the gateway's views."""
+    connection, snapshots = context.connections.gateway, context.connections.snapshots
+    context.connections.watch(connection)
+    context.execution.measure = None  # Another text runs than the plan's.
+    funnels = _Funnels(connection, _sharded_tables(context.gateway, sql))
+    opening = Opening(connection, sql, parameters, wants_arrow=context.wants_arrow)
+
+    def give_up() -> None:
+        opening.give_up()
+        funnels.close()
+
+    def run() -> None:
+        try:
+            funnels.open()
+            opening.run()
+        except BaseException:
+            give_up()
+            raise
+
+    def close() -> None:
+        funnels.close()
+        snapshots.end_reading(connection)
+
+    snapshots.read_together(list(context.gateway.transactions.stores), run, give_up=give_up)
+    return opening.result(text=sql, on_close=close)
+
+
+def _sharded_tables(gateway: Gateway, sql: str) -> list[Table]:
+    """The tables of several shards that a text may read."""
+    catalog = gateway.catalog
+    tables = [table for table in catalog.ready_tables() if table.strategy.shard_count > 1]
+    return reached(sql, catalog, tables)
+
+
+def _bytes_in(gateway: Gateway, tables: Sequence[Table]) -> int:
+    bytes_of = gateway.statistics.recent_bytes
+    return sum(bytes_of(table, shard) for table in tables for shard in range(table.strategy.shard_count))
+
+
+class _Room:
+    """Whether queries have memory enough, for all sessions of a database. Safe for threads."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._limit: tuple[int, int | None] = (-1, None)
+        """The version of the settings, and `memory_limit` by these; None if there is none."""
+        self._fitting: set[tuple[str, int, int]] = set()
+        """Shapes that were found to keep little, with the limit and the magnitude of what they read."""
+
+    def is_short(
+        self, connections: SessionConnections, sql: str, parameters: Parameters, read: int, *, is_final: bool
+    ) -> bool:
+        """Whether a query over the gateway's views needs funnels, by estimate. Raises errors.Error.
+
+        read: about how many bytes it reads. is_final: it cannot be run again if this was wrong, so DuckDB's guess at
+        the number of groups counts, which is mostly far too high.
+        """
+        limit = self._limit_bytes()
+        if limit is None or read * _FITTING < limit:
+            return False
+        key = ((fingerprint(sql) or (sql,))[0], limit, read.bit_length())
+        if key in self._fitting and not is_final:
+            return False
+        from .appetite import kept_bytes  # Late: most databases have memory enough.
+
+        try:
+            # On a connection of its own, where a mistake in the text ends no transaction.
+            with connections.reader(None) as connection:
+                kept = kept_bytes(self._gateway, connection, sql, parameters, with_groups=is_final)
+        except Error as error:
+            if error.sqlstate.startswith("57"):  # It was cancelled.
+                raise
+            return False  # It is wrong, or names what only the session has.
+        if kept > limit // 2:
+            return True
+        if len(self._fitting) >= _SHAPES:
+            self._fitting.clear()
+        self._fitting.add(key)
+        return False
+
+    def _limit_bytes(self) -> int | None:
+        version = self._gateway.settings_version
+        if self._limit[0] != version:
+            with self._gateway.asking(about_rows=False) as connection:
+                self._limit = version, duck.rows(connection, _LIMIT)[0][0]
+        return self._limit[1]
+
+
+class _Funnels:
+    """Temporary views in the place of those with the rows of tables, for one statement on a connection to the gateway.
+
+    They are to be closed in the DuckDB transaction in which they were opened.
+    """
+
+    def __init__(self, connection: duck.Connection, tables: Sequence[Table]) -> None:
+        self._connection = connection
+        self._tables = tables
+        self._made: list[str] = []
+
+    def open(self) -> None:
+        """Make them, but where the rows that a transaction has written are in that place. Raises errors.Error."""
+        taken = {name for (name,) in duck.rows(self._connection, _TEMPORARY_VIEWS)}
+        for table in self._tables:
+            if rows_name(table) not in taken:
+                name = quote_identifier(rows_name(table))
+                funnel = _FUNNEL.format(rows=f"memory.{quote_identifier(table.schema)}.{name}")
+                self._made.append(name)
+                duck.execute(self._connection, f"CREATE TEMP VIEW {name} AS {funnel}")
+
+    def close(self) -> None:
+        """Drop them, unless their transaction or the connection has taken them along. Closing twice is fine."""
+        while self._made:
+            with suppress(Error):
+                duck.clean_up(self._connection, f"DROP VIEW IF EXISTS temp.{self._made.pop()}")
+
 
 _SORTS = re.compile(r"\b(?:ORDER|PARTITION)\s+BY\b", re.IGNORECASE)
 _LEAST_BYTES = 32 << 20
 """Less fits into any memory. It takes so long to read that asking for the settings does not count."""
-_FITTING = 4
+_SORT_FITTING = 4
 """What is read so many times fits with all that a sort keeps of it."""
 _UNITS = {"bytes": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
 
@@ -47,6 +236,6 @@ def _limit(connection: duck.Connection, shards: int, read: int) -> int | None:
     ((memory, own),) = duck.rows(connection, query)
     number, unit = memory.split()
     size = int(float(number) * _UNITS[unit])
-    if read * _FITTING < size or (own is not None and connection not in _limited):
+    if read * _SORT_FITTING < size or (own is not None and connection not in _limited):
         return None
     return size // (shards + 1)

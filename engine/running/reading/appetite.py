@@ -1,0 +1,93 @@
+"""How much a query keeps in memory, by the estimates in DuckDB's plan of it.
+
+Promises: the query does not run. The answer is a guess: DuckDB's numbers of rows, each row as wide as the columns that
+are read for it.
+Leaves to others: what follows from it (`memory.py`).
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+from ...storage import duck
+
+if TYPE_CHECKING:
+    from ...catalog.model import Table
+    from ...gateway.gateway import Gateway
+    from ...types import Parameters
+
+_Operator: TypeAlias = Mapping[str, Any]
+
+_ROW_BYTES = 32
+"""What a sort or a hash table keeps beside the values of a row."""
+_VALUE_BYTES = 8
+_OF_ANY_LENGTH = re.compile(r"VARCHAR|BLOB|BIT|JSON|BIGNUM|STRUCT|MAP|UNION|VARIANT|.*\[")
+
+
+def kept_bytes(
+    gateway: Gateway, connection: duck.Connection, sql: str, parameters: Parameters, *, with_groups: bool
+) -> int:
+    """About how many bytes the sorts, windows and joins of a query keep. Raises errors.Error.
+
+    with_groups: whether groupings count as well, and what is made of their rows.
+    """
+    plans = dict(duck.rows(connection, f"EXPLAIN (FORMAT json) {sql}", parameters))
+    tables = {table.name: table for table in gateway.catalog.ready_tables()}
+
+    def scanned_bytes(scan: _Operator) -> float:
+        told = scan["extra_info"]
+        columns = told.get("Projections") or []
+        names = [columns] if isinstance(columns, str) else columns
+        table = tables.get(told.get("Table", "").rpartition(".")[2].strip('"'))
+        lengths = {} if table is None else _lengths(gateway, table)
+        return sum(_VALUE_BYTES + lengths.get(name, 0.0) for name in names)
+
+    return round(
+        sum(
+            _rows(kept) * (_ROW_BYTES + _width(kept, scanned_bytes))
+            for root in json.loads(plans.get("physical_plan", "[]"))
+            for kept in _kept(root)
+            if with_groups or not _has_groups(kept)
+        )
+    )
+
+
+def _kept(operator: _Operator) -> Iterator[_Operator]:
+    """The operators whose rows are kept, from this one down."""
+    name, children = operator["name"], operator["children"]
+    if name in ("ORDER_BY", "WINDOW", "HASH_GROUP_BY"):
+        yield operator
+    elif name.endswith("JOIN") and children:
+        yield children[-1]
+    for child in children:
+        yield from _kept(child)
+
+
+def _has_groups(operator: _Operator) -> bool:
+    """Whether the number of its rows depends on a guess at a number of groups."""
+    return operator["name"].endswith("GROUP_BY") or any(map(_has_groups, operator["children"]))
+
+
+def _rows(operator: _Operator) -> int:
+    """How many rows it gives. A union has no estimate of its own."""
+    estimate = operator.get("extra_info", {}).get("Estimated Cardinality")
+    return sum(map(_rows, operator["children"])) if estimate is None else int(estimate)
+
+
+def _width(operator: _Operator, scanned_bytes: Callable[[_Operator], float]) -> float:
+    """The bytes of the values that are read for one of its rows."""
+    if not operator["children"]:
+        return scanned_bytes(operator)
+    if operator["name"] == "UNION":
+        return _width(operator["children"][0], scanned_bytes)
+    return sum(_width(child, scanned_bytes) for child in operator["children"])
+
+
+def _lengths(gateway: Gateway, table: Table) -> dict[str, float]:
+    """By the columns of texts, lists and the like, an equal share of the bytes that these have in a row."""
+    names = [column.name for column in table.columns if _OF_ANY_LENGTH.match(column.type)]
+    rest = gateway.statistics.bytes_of(table, 1) - _VALUE_BYTES * (len(table.columns) - len(names))
+    return {name: max(0, rest) / len(names) for name in names}
