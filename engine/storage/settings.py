@@ -7,7 +7,6 @@ of one connection: functions that sort are never run again.
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -62,6 +61,8 @@ def deviating(connection: duck.Connection) -> Settings:
 
 def digest(connection: duck.Connection) -> str:
     """A text that two connections share only if a query means the same on both. Raises errors.Error."""
+    import hashlib  # Late: OpenSSL comes with it.
+
     listed = duck.rows(connection, "SELECT name, value FROM system.main.duckdb_settings() ORDER BY name")
     values = [pair for pair in listed if _OUR_OWN.search(pair[0]) is None]
     return hashlib.sha256(repr((values, deviating(connection))).encode()).hexdigest()
