@@ -11,7 +11,6 @@ from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...gateway import listing
 from ...gateway.composed import at_position
 from ...gateway.connections.reach import reached
-from ...planner.spreading import bytes_read
 from ...planner.tier import Tier
 from ...results.opening import Always, Opening
 from ...results.result import Result
@@ -26,7 +25,7 @@ from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
 from .learning import learn_from_run
-from .memory import make_room
+from .memory import run_in_room
 from .own_rows import seeing_own
 from .readers import NODES, spread_of
 from .row_numbers import with_rowids
@@ -407,7 +406,13 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
         with at_position(None):
             plan, spread, _ = shared_plan(context, plan, sql, parameters)
             if spread is None and (context.binding != "streamed" or not plan.fragments()):
-                return learn_from_run(context, plan, _run_attached(context, plan, sql, parameters))
+                return run_in_room(
+                    context,
+                    plan,
+                    sql,
+                    parameters,
+                    lambda: learn_from_run(context, plan, _run_attached(context, plan, sql, parameters)),
+                )
             from . import streamed
 
             result = streamed.start(
@@ -438,12 +443,6 @@ def _run_attached(context: Context, plan: Plan, sql: str, parameters: Parameters
         context.execution.measure = partial(last_costs, connection, plan)
     merged = attached_sql(plan) if plan.merge else sql
     parsed = context.parsed.statement(connection, merged)
-    make_room(
-        connection,
-        merged,
-        max((len(fragment.shards) for fragment in plan.fragments()), default=1),
-        lambda: bytes_read(plan, context.gateway.statistics.recent_bytes),
-    )
     opening = _opening(context, connection, merged, parameters, parsed, plan)
     snapshots.read_together(shards_read(context, plan, sql), opening.run, give_up=opening.give_up)
     return opening.result(on_close=partial(snapshots.end_reading, connection))
