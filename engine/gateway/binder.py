@@ -149,6 +149,11 @@ class GatewayBinder:
             tree == anew or _renamed(tree, self._first_names()) == _renamed(anew, self._first_names())
         )
 
+    def counts(self, sql: str) -> tuple[int, ...] | None:
+        """The one row of a query that counts a few rows, for an estimate; None if it fails."""
+        rows = _unless_wrong(lambda: self._try(sql))
+        return None if rows is None else rows[0]
+
     def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
         """About how many rows a query gives; None if DuckDB cannot say. counted: as the planner's `Binder` has it."""
         rows = _unless_wrong(lambda: self._try(f"EXPLAIN (FORMAT json) {sql}"))

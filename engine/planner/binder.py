@@ -41,6 +41,10 @@ class Binder(Protocol):
         """Whether a column of the table has a collation."""
         ...
 
+    def counts(self, sql: str) -> tuple[int, ...] | None:
+        """The one row of a query that counts a few rows, for an estimate; None if it fails."""
+        ...
+
     def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
         """About how many rows a query gives; None if DuckDB cannot say.
 
