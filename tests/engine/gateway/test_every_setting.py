@@ -187,6 +187,8 @@ def test_settings_of_our_own_are_read_like_others(database: Database, session: S
         "default_transaction_read_only": "on",
         "default_table_strategy": "reference",
         "consistency": "weak",
+        "result_cache": "off",
+        "result_cache_size": "64MB",
         "slow_query_values": "masked",
         "dialect": "duckdb",  # In the other one these queries mean PostgreSQL's settings.
     }.get(name, "1min")

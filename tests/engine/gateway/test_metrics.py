@@ -37,13 +37,14 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
     told = {family.name: family for family in text_string_to_metric_families(text)}
     assert set(told) == {one.name.removesuffix("_total") for one in METRICS}
     unread = {name for name, family in told.items() if not family.samples}
-    # There is no server, no directory, no group, no archive, and no statement has failed.
+    # There is no server, no directory, no group, no archive, no result cache, and no statement has failed.
     assert unread == {
         *("duckraft_errors", "duckraft_group_has_primary", "duckraft_group_missing_replicas"),
         *("duckraft_group_replica_lag_seconds", "duckraft_group_replica_health_ratio"),
         *("duckraft_archive_lag_seconds", "duckraft_archive_waiting_bytes", "duckraft_archive_failing"),
         *("duckraft_archive_gaps", "duckraft_backup_age_seconds", "duckraft_certificate_left_seconds"),
         *("duckraft_standby_lag_seconds", "duckraft_standby_failing"),
+        *("duckraft_result_cache_queries", "duckraft_result_cache_bytes", "duckraft_result_cache_evictions"),
         *("duckraft_disk_size_bytes", "duckraft_disk_free_bytes"),
         *("duckraft_open_connections", "duckraft_connections", "duckraft_refused_connections"),
         *("duckraft_received_bytes", "duckraft_sent_bytes"),

@@ -13,6 +13,7 @@ import pytest
 
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.database import Database
+from duckraft.engine.planner.estimates import Estimates
 from duckraft.engine.planner.moving import JoinStrategy, width
 from duckraft.engine.session import Session
 from duckraft.engine.sql.split import split_script
@@ -28,6 +29,7 @@ class FixedStatistics:
 
     sizes: dict[str, int] = field(default_factory=dict)
     default: int = 1000
+    estimates: Estimates = field(default_factory=Estimates)
 
     def rows(self, table: Table, shard: int) -> int:
         return self.sizes.get(table.name, self.default)
