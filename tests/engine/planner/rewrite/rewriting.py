@@ -10,8 +10,8 @@ from typing import Any
 
 from duckraft.engine.catalog.model import Catalog, Table, TableState
 from duckraft.engine.gateway.binder import GatewayBinder
-from duckraft.engine.planner.estimates import Estimates
 from duckraft.engine.planner.analysis import DIALECT, analyse
+from duckraft.engine.planner.estimates import Estimates
 from duckraft.engine.planner.rewrite.rules import Rewritten, rewrite
 from duckraft.engine.sharding import HashStrategy, KeyColumn
 from duckraft.engine.storage import duck
@@ -49,7 +49,8 @@ class Bench:
             lambda: nullcontext(connection),
             lambda table: False,
             lambda: None,
-            has_more=lambda: True, Estimates(),
+            has_more=lambda: True,
+            estimates=Estimates(),
         )
         self.catalog = Catalog("bench", 1, 2)
         for name, columns in TABLES.items():
