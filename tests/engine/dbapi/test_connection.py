@@ -58,15 +58,3 @@ def test_duplicates_of_one_that_only_reads_only_read(tmp_path: Path) -> None:
             with pytest.raises(duckraft.Error) as refused:
                 connection.execute("DELETE FROM t")
             assert refused.value.sqlstate == "25006"
-
-
-def test_an_appender_inserts_all_or_none(con: Connection) -> None:
-    with con.appender("t", columns=["k"]) as appender:
-        appender.append_rows([[1], [1]])
-        with pytest.raises(duckraft.ConstraintException):
-            appender.flush()
-        appender.clear()
-        with pytest.raises(duckraft.ProgrammingError, match="1 values, not 2"):
-            appender.append_row(2, "two")
-        appender.append_row(3)
-    assert con.table("t").fetchall() == [(3, "none")]

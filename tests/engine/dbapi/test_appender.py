@@ -1,0 +1,88 @@
+"""Rows that are collected, one by one or as Arrow, and inserted together."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pyarrow as pa
+import pytest
+
+import duckraft
+from duckraft.engine.dbapi import Connection
+
+from .places import PLACES, connected
+
+TABLE = "CREATE OR REPLACE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR DEFAULT 'none')"
+
+
+@pytest.fixture
+def con() -> Iterator[Connection]:
+    with connected("embedded") as connection:
+        connection.execute(TABLE)
+        yield connection
+
+
+def keys(connection: Connection) -> list[int]:
+    return [key for (key,) in connection.execute("SELECT k FROM t ORDER BY k").fetchall()]
+
+
+def test_an_appender_inserts_all_or_none(con: Connection) -> None:
+    with con.appender("t", columns=["k"]) as appender:
+        appender.append_rows([[1], [1]])
+        with pytest.raises(duckraft.ConstraintException):
+            appender.flush()
+        appender.clear()
+        with pytest.raises(duckraft.ProgrammingError, match="1 values, not 2"):
+            appender.append_row(2, "two")
+        appender.append_row(3)
+    assert con.table("t").fetchall() == [(3, "none")]
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_rows_and_arrow_of_several_schemas_go_in_together(place: str) -> None:
+    with connected(place) as connection:
+        connection.execute(TABLE)
+        with connection.appender("t") as appender:
+            appender.append_arrow(pa.record_batch({"v": [1], "k": ["by position"]}))
+            appender.append_arrow(pa.table({"v": [2], "k": ["a table"]}))
+            appender.append_row(3, "a row")
+            appender.append_arrow(pa.table({"a": ["4"], "b": [None]}).to_reader())
+            assert keys(connection) == []
+        expected = [(1, "by position"), (2, "a table"), (3, "a row"), (4, None)]
+        assert connection.execute("FROM t ORDER BY k").fetchall() == expected
+
+        appender.append_row(5, "undone")
+        appender.append_arrow(pa.table({"k": [6, 1], "v": ["undone", "again"]}))
+        with pytest.raises(duckraft.ConstraintException):
+            appender.flush()
+        assert (keys(connection), connection.in_transaction) == ([1, 2, 3, 4], False)
+        connection.execute("DELETE FROM t WHERE k = 1")
+        appender.flush()
+        assert keys(connection) == [1, 2, 3, 4, 5, 6]
+
+
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_a_flush_is_part_of_the_transaction_of_the_program(con: Connection, autocommit: bool) -> None:
+    con.autocommit = autocommit
+    if autocommit:
+        con.begin()
+    with con.appender("t", columns=["k"]) as appender:
+        appender.append_row(1)
+        appender.append_arrow(pa.table({"k": [2]}))
+    assert con.execute("FROM t ORDER BY k").fetchall() == [(1, "none"), (2, "none")]
+    con.rollback()
+    assert keys(con) == []
+
+
+@pytest.mark.parametrize(
+    ("rows", "message"),
+    [
+        ([(1, "a")], "a list has no rows of Arrow"),
+        (pa.chunked_array([[1]]), "a ChunkedArray cannot be read as rows"),
+        (pa.table({"k": [1]}), "2 values, not 1"),
+    ],
+)
+def test_what_does_not_fit_is_refused_at_once(con: Connection, rows: object, message: str) -> None:
+    with con.appender("t") as appender, pytest.raises(duckraft.InvalidInputException, match=message):
+        appender.append_arrow(rows)
+    assert keys(con) == []
