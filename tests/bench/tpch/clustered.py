@@ -14,10 +14,14 @@ import click
 import duckdb
 
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import Cluster, Place, node
+from tests.cluster.processes import Cluster, Node, Place, node
 
 from . import data
 from .run import Comparison, measure
+
+_ALL_APPLIED = "SELECT min(coalesce(applied, 0)) = max(position) FROM duckraft.replicas"
+_REPORTS_S = 1.0
+"""By then all nodes have told how far they are."""
 
 
 def run(
@@ -44,11 +48,8 @@ def run(
                     click.echo(f"loaded into {nodes} nodes in {time.perf_counter() - began:.1f} s")
                 with connect_remote(other.place.url) as database, database.session() as session:
                     began = time.perf_counter()
-                    session.execute("SET failover_timeout = '10min'").close()
-                    session.execute(
-                        "SELECT count(*) FROM lineitem"
-                    ).close()  # It waits until the node has all.
-                    click.echo(f"there, {time.perf_counter() - began:.1f} s later, on a node that follows")
+                    _wait_for_replicas(primary)
+                    click.echo(f"there, {time.perf_counter() - began:.1f} s later, on the nodes that follow")
                     click.echo(
                         f"TPC-H, scale {scale:g}: one DuckDB file in this process against a cluster of {nodes} nodes, "
                         f"{threads} threads each, medians of {runs} runs in turn, warm.\n"
@@ -56,3 +57,14 @@ def run(
                     return measure(plain, session.execute, runs, data.queries(queries), check)
         finally:
             plain.close()
+
+
+def _wait_for_replicas(primary: Node) -> None:
+    """Return when all nodes have applied the load: until then that takes the processors.
+
+    A query on one of them does not wait for it, since the primary answers for a node that is behind.
+    """
+    while True:
+        time.sleep(_REPORTS_S)
+        if primary.ask(_ALL_APPLIED) == [(True,)]:
+            return
