@@ -22,6 +22,7 @@ from . import (
     keys,
     larger,
     load,
+    memory,
     nodes,
     output,
     overhead,
@@ -42,6 +43,10 @@ from . import (
     write,
 )
 from .archive import run as archive_run
+from .report import run as report_run
+from .report.rows import ROWS
+from .snowflake import data as snowflake_data
+from .snowflake import run as snowflake_run
 from .tpch import clustered as tpch_clustered
 from .tpch import data
 from .tpch import grouped as tpch_grouped
@@ -86,6 +91,37 @@ class QueryNumbers(click.ParamType[tuple[int, ...]]):
 @click.group()
 def main() -> None:
     """Measure the sharded database beside one plain DuckDB."""
+
+
+@main.command()
+@click.argument("names", nargs=-1, type=click.Choice(list(ROWS)))
+@click.option("--before", metavar="REVISION", help="Measure the product of this revision of git as well.")
+@click.option("--write", is_flag=True, help="Put the figures into docs/performance.md.")
+@click.option("--verbose", is_flag=True, help="Show what each benchmark prints.")
+def report(names: tuple[str, ...], before: str | None, write: bool, verbose: bool) -> None:
+    """The main figures beside their goals; exit 1 if one cannot be measured."""
+    raise SystemExit(0 if report_run.run(names or list(ROWS), before, write=write, verbose=verbose) else 1)
+
+
+@main.command()
+@click.argument("names", nargs=-1, type=click.Choice(list(snowflake_data.queries())), metavar="[QUERY]...")
+@click.option("--scale", default=snowflake_run.SCALE, show_default=True)
+@_shards
+@_threads
+@_runs
+def snowflake(names: tuple[str, ...], scale: float, shards: int, threads: int, runs: int) -> None:
+    """Analytical queries on a snowflake schema: a ratio for each query and over all."""
+    raise SystemExit(0 if snowflake_run.run(scale, shards, threads, runs, names).agreed else 1)
+
+
+@main.command("memory")
+@click.argument("works", nargs=-1, type=click.Choice(list(memory.WORKS)))
+@click.option("--rows", default=3_000_000, show_default=True, type=click.IntRange(min=1))
+@_shards
+@_threads
+def memory_command(works: tuple[str, ...], rows: int, shards: int, threads: int) -> None:
+    """The least memory_limit for a sort, a join, a grouping and a load."""
+    memory.run(rows, shards, threads, works or list(memory.WORKS))
 
 
 @main.command()
@@ -199,10 +235,12 @@ def start_command(runs: int) -> None:
 
 
 @main.command("output")
+@click.argument("cases", nargs=-1, type=click.Choice(list(output.CASES)))
 @_runs
-def output_command(runs: int) -> None:
+def output_command(cases: tuple[str, ...], runs: int) -> None:
     """Print 110,000 rows, beside DuckDB's shell."""
-    raise SystemExit(0 if output.run(runs) else 1)
+    times = output.run(runs, cases or list(output.CASES)).values()
+    raise SystemExit(0 if all(ours <= one * output.ALLOWED for one, ours in times) else 1)
 
 
 @main.command("shell")

@@ -18,8 +18,11 @@ from .tpch import data
 TABLE = "lineitem"
 
 
-def run(scale: float, shards: int, threads: int, runs: int, folder: Path) -> None:
-    """Print the medians of `runs` loads each, in turn, into fresh files each time."""
+def run(scale: float, shards: int, threads: int, runs: int, folder: Path) -> tuple[float, float]:
+    """Print the medians of `runs` loads each, in turn, into fresh files each time.
+
+    Returns those of COPY in seconds, for plain DuckDB and for the shards.
+    """
     files = data.generate(scale, folder)
     copy = data.copy_sql(TABLE, files)
     click.echo(
@@ -37,6 +40,7 @@ def run(scale: float, shards: int, threads: int, runs: int, folder: Path) -> Non
             closed[name].append(all_s)
     _print("COPY", copied)
     _print("COPY and close, all in the files", closed)
+    return statistics.median(copied["DuckDB"]), statistics.median(copied["duckraft"])
 
 
 def _load(name: str, place: Path, copy: str, shards: int, threads: int) -> tuple[float, float]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import statistics
 import time
 from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 
 Times = dict[str, list[float]]
 
@@ -42,3 +43,10 @@ def median_and_p99_us(times: Times) -> str:
         f"   p99 {percentile(values, 99) * 1e6:9.1f} µs"
         for name, values in times.items()
     )
+
+
+def peak_mb() -> float:
+    """The most memory that this process ever had resident. Not `ru_maxrss`: that remembers the parent's."""
+    status = Path("/proc/self/status").read_text()
+    line = next(line for line in status.splitlines() if line.startswith("VmHWM:"))
+    return int(line.split()[1]) / 1024

@@ -18,6 +18,7 @@ import tempfile
 import termios
 import threading
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from fcntl import ioctl
 from pathlib import Path
@@ -29,7 +30,8 @@ from duckraft.shell.tour.flights import find_flights
 
 _ROWS = 110_000
 _TIMES = 4
-_ALLOWED = 2.0
+ALLOWED = 2.0
+"""The most processor time that the shell may take, in times of DuckDB's."""
 
 
 @dataclass(frozen=True)
@@ -42,27 +44,28 @@ class _Case:
     on_terminal: bool = False
 
 
-_CASES = (
-    _Case("csv to a file", ["-csv"], ["--format", "csv"]),
-    _Case("json to a file", ["-json"], ["--format", "json"]),
-    _Case("markdown to a file", ["-markdown"], ["--format", "markdown"]),
-    _Case("box to a file", ["-box"], ["--format", "box"]),
-    _Case("table that fits a terminal", [], [], on_terminal=True),
-    _Case("csv on a terminal", ["-csv"], ["--format", "csv"], on_terminal=True),
-)
+CASES = {
+    "csv": _Case("csv to a file", ["-csv"], ["--format", "csv"]),
+    "json": _Case("json to a file", ["-json"], ["--format", "json"]),
+    "markdown": _Case("markdown to a file", ["-markdown"], ["--format", "markdown"]),
+    "box": _Case("box to a file", ["-box"], ["--format", "box"]),
+    "table": _Case("table that fits a terminal", [], [], on_terminal=True),
+    "terminal": _Case("csv on a terminal", ["-csv"], ["--format", "csv"], on_terminal=True),
+}
 
 
-def run(runs: int) -> bool:
-    """Print the medians. Returns whether the shell takes no more than twice the time of DuckDB's."""
+def run(runs: int, cases: Sequence[str]) -> dict[str, tuple[float, float]]:
+    """Print the medians. Returns for each case the processor time of a statement, in DuckDB's shell and in ours."""
     bin_path = Path(sys.executable).parent
-    is_fine = True
+    found: dict[str, tuple[float, float]] = {}
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder:
         query = f"FROM '{_flights(Path(folder))}';"
         click.echo(
             f"{_ROWS:,} rows, medians of {runs} runs in turn: a statement in a running shell (wall, processor),"
         )
         click.echo("and the whole program with one statement (wall)\n")
-        for case in _CASES:
+        for key in cases:
+            case = CASES[key]
             commands = {
                 "duckdb": [str(bin_path / "duckdb"), "-no-init", *case.duckdb],
                 "duckraft": [str(bin_path / "duckraft"), *case.duckraft],
@@ -78,11 +81,11 @@ def run(runs: int) -> bool:
                 for name, all_ in seconds.items()
             }
             ratio = medians["duckraft"][1] / medians["duckdb"][1]
-            is_fine &= ratio <= _ALLOWED
+            found[key] = medians["duckdb"][1], medians["duckraft"][1]
             for name, (wall, cpu, whole) in medians.items():
                 told = f"  {ratio:.2f} × DuckDB's processor time" if name == "duckraft" else ""
                 click.echo(f"{case.name:<27} {name:<9} {wall:6.3f} s {cpu:6.3f} s   {whole:6.3f} s{told}")
-    return is_fine
+    return found
 
 
 def _flights(folder: Path) -> Path:

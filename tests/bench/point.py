@@ -14,8 +14,11 @@ from . import accounts
 from .measure import median_and_p99_us, take_turns
 
 
-def run(shards: int, rows: int, iterations: int) -> None:
-    """Print median and 99th percentile of the time for one row, in µs, and the ratio of the medians."""
+def run(shards: int, rows: int, iterations: int) -> tuple[float, float]:
+    """Print median and 99th percentile of the time for one row, in µs, and the ratio of the medians.
+
+    Returns the medians in seconds, of plain DuckDB and of a session.
+    """
     plain = duckdb.connect()
     try:
         accounts.fill(plain.execute, accounts.DEFINITION, rows)
@@ -36,3 +39,4 @@ def run(shards: int, rows: int, iterations: int) -> None:
     click.echo(f"{accounts.SELECT}, {rows} rows in memory, {shards} shards, {iterations} times in turn:\n")
     click.echo(median_and_p99_us(times))
     click.echo(f"\nratio {many / one:.2f}")
+    return one, many

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import statistics
 import time
 
 import click
@@ -13,13 +14,15 @@ from . import accounts
 from .measure import Times, median_and_p99_us
 
 
-def run(shards: int, iterations: int) -> None:
-    """Print median and 99th percentile of the time to plan, in µs."""
+def run(shards: int, iterations: int) -> float:
+    """Print median and 99th percentile of the time to plan, in µs. Returns the median for a new literal, in seconds."""
     with Database.open(shards=shards) as database:
         session = database.session()
         accounts.fill(session.execute, f"{accounts.DEFINITION} SHARD BY HASH (id)", 1000)
         click.echo(f"Planning {accounts.SELECT}, {shards} shards, {iterations} times:\n")
-        click.echo(median_and_p99_us(_times(session, iterations)))
+        times = _times(session, iterations)
+    click.echo(median_and_p99_us(times))
+    return statistics.median(times["cached, new literal"])
 
 
 def _times(session: Session, iterations: int) -> Times:

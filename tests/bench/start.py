@@ -13,9 +13,13 @@ import click
 from .measure import take_turns
 
 
-def run(runs: int) -> None:
-    """Print the median wall time of each command in seconds; the files are in the system's page cache."""
+def run(runs: int) -> tuple[float, float]:
+    """Print the median wall time of each command in seconds; the files are in the system's page cache.
+
+    Returns those of DuckDB's shell and of ours.
+    """
     commands = {
+        "duckdb -c 'select 1'": [str(Path(sys.executable).with_name("duckdb")), "-no-init", "-c", "select 1"],
         "duckraft -c 'select 1'": [str(Path(sys.executable).with_name("duckraft")), "-c", "select 1"],
         "python -c pass": [sys.executable, "-c", "pass"],
         "python -c 'import duckdb'": [sys.executable, "-c", "import duckdb"],
@@ -23,8 +27,11 @@ def run(runs: int) -> None:
     contenders = {name: _process(command) for name, command in commands.items()}
     take_turns(contenders, 1)
     click.echo(f"Wall time from start to exit, median of {runs} runs in turn, warm disk:\n")
-    for name, values in take_turns(contenders, runs).items():
-        click.echo(f"{name:<25} {statistics.median(values):6.3f} s")
+    medians = {name: statistics.median(values) for name, values in take_turns(contenders, runs).items()}
+    for name, median in medians.items():
+        click.echo(f"{name:<25} {median:6.3f} s")
+    one, ours, *_ = medians.values()
+    return one, ours
 
 
 def _process(command: list[str]) -> Callable[[], object]:

@@ -21,6 +21,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.dbapi import Connection
 from duckraft.engine.types import Row
 
+from .measure import peak_mb
+
 BATCH_ROWS = 10_000
 
 _TABLE = "CREATE TABLE events (id BIGINT, value DOUBLE, kind VARCHAR) SHARD BY HASH (id)"
@@ -84,7 +86,7 @@ def _read(directory: str, way: str, memory_limit: str, sql: str) -> Reading:
             first_row_s = first_row_s or time.perf_counter() - start
             rows += len(batch)
             total += sum(row[0] for row in batch)
-    return Reading(rows, total, time.perf_counter() - start, first_row_s, _peak_mb())
+    return Reading(rows, total, time.perf_counter() - start, first_row_s, peak_mb())
 
 
 def _batches(database: Database, way: str, sql: str) -> Iterator[list[Row]]:
@@ -96,13 +98,6 @@ def _batches(database: Database, way: str, sql: str) -> Iterator[list[Row]]:
         cursor = Connection(database).cursor().execute(sql)
         while batch := cursor.fetchmany(BATCH_ROWS):
             yield batch
-
-
-def _peak_mb() -> float:
-    """The most memory that this process ever had resident. Not `ru_maxrss`: that remembers the parent's."""
-    status = Path("/proc/self/status").read_text()
-    line = next(line for line in status.splitlines() if line.startswith("VmHWM:"))
-    return int(line.split()[1]) / 1024
 
 
 if __name__ == "__main__":

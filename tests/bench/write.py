@@ -24,8 +24,11 @@ _ADD = "UPDATE account SET balance = balance + 1 WHERE id = ?"
 _KEYS = 64
 
 
-def run(shards: int, sessions: int, rows: int, runs: int) -> None:
-    """Print rates of inserts of one row, and times of transactions, as medians of `runs` in turn."""
+def run(shards: int, sessions: int, rows: int, runs: int) -> dict[int, tuple[float, float]]:
+    """Print rates of inserts of one row, and times of transactions, as medians of `runs` in turn.
+
+    Returns by the number of sessions the inserts a second, of plain DuckDB and of the shards.
+    """
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder:
         plain = duckdb.connect(str(Path(folder) / "one.duckdb"))
         try:
@@ -33,9 +36,12 @@ def run(shards: int, sessions: int, rows: int, runs: int) -> None:
                 plain.execute(accounts.DEFINITION)
                 database.session().execute(f"{accounts.DEFINITION} SHARD BY HASH (id) SHARDS {shards}")
                 numbers = itertools.count()
-                for many in dict.fromkeys((1, sessions)):
-                    _inserts(plain, database, numbers, many, rows, runs)
+                rates = {
+                    many: _inserts(plain, database, numbers, many, rows, runs)
+                    for many in dict.fromkeys((1, sessions))
+                }
                 _transactions(database, shards, rows)
+                return rates
         finally:
             plain.close()
 
@@ -47,8 +53,8 @@ def _inserts(
     sessions: int,
     rows: int,
     runs: int,
-) -> None:
-    """Inserts of one row, each its own transaction."""
+) -> tuple[float, float]:
+    """Inserts of one row, each its own transaction. Returns the rates of plain DuckDB and of the shards."""
 
     def insert(execute: Callable[..., object]) -> Work:
         def work() -> None:
@@ -75,6 +81,7 @@ def _inserts(
         cpu_us = statistics.median(crowd.cpu_s / len(crowd.took_s) for crowd in crowds[name]) * 1e6
         click.echo(f"{line}   {rates[name]:8.0f} a second   processors {cpu_us:7.0f} µs each")
     click.echo(f"\nratio {rates['duckraft'] / rates['DuckDB']:.2f} × DuckDB's rate\n")
+    return rates["DuckDB"], rates["duckraft"]
 
 
 def _transactions(database: Database, shards: int, rows: int) -> None:

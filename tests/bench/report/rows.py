@@ -1,0 +1,154 @@
+"""The rows of the report: what each measures, by which benchmark, and its goal.
+
+Promises: a row imports its own benchmark only, so that it runs with an older product that lacks what others need.
+As a program it measures one row with the product that Python finds: `python -m tests.bench.report.rows NAME FILE`. The
+benchmark prints as it always does; the figure goes into the file, as JSON.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import sys
+from collections.abc import Callable
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ..tpch.run import Comparison
+
+_THREADS = os.cpu_count() or 1
+_SHARDS = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Figure:
+    """What was measured. value: the lower the better. worst: of its parts, where it is their mean."""
+
+    value: float
+    text: str
+    worst: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """command: the arguments of `python -m tests.bench` that measure the same.
+
+    goal, worst: the most that its figure may be; without a goal it only must not get worse. unit: of the goal.
+    """
+
+    what: str
+    command: str
+    measure: Callable[[], Figure]
+    goal: float | None = None
+    worst: float = math.inf
+    unit: str = "×"
+
+    @property
+    def goal_text(self) -> str:
+        """For a table."""
+        if self.goal is None:
+            return ""
+        return f"≤ {self.goal} {self.unit}" + (f", none over {self.worst}" if self.worst < math.inf else "")
+
+
+def _of_queries(comparison: Comparison) -> Figure:
+    if not comparison.agreed:
+        raise RuntimeError("an answer differs from DuckDB's")
+    ratios, (one, many) = comparison.ratios, comparison.totals_s
+    worst = max(ratios, key=ratios.__getitem__)
+    text = f"{comparison.mean:.2f} × (in sum {many / one:.2f}; worst {worst}, {ratios[worst]:.2f})"
+    return Figure(comparison.mean, text, ratios[worst])
+
+
+def _of_ratio(one: float, many: float, unit: str, digits: int) -> Figure:
+    return Figure(many / one, f"{many / one:.2f} × ({many:.{digits}f} against {one:.{digits}f} {unit})")
+
+
+def _snowflake() -> Figure:
+    from ..snowflake import run
+
+    return _of_queries(run.run(run.SCALE, _SHARDS, _THREADS, 3, ()))
+
+
+def _cluster() -> Figure:
+    from ..tpch import clustered, data
+
+    return _of_queries(clustered.run(1, 3, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1)))
+
+
+def _load() -> Figure:
+    from .. import load
+    from ..tpch import data
+
+    return _of_ratio(*load.run(1, _SHARDS, _THREADS, 3, data.default_folder(1)), "s", 1)
+
+
+def _start() -> Figure:
+    from .. import start
+
+    one, many = start.run(11)
+    return Figure(many, f"{many:.3f} s (`duckdb` {one:.3f} s)")
+
+
+def _memory() -> Figure:
+    from .. import memory
+
+    one, many = memory.run(3_000_000, _SHARDS, _THREADS, ["sort"])["sort"]
+    return _of_ratio(one.limit_mb, many.limit_mb, "MB", 0)
+
+
+def _printing() -> Figure:
+    from .. import output
+
+    one, many = output.run(7, ["table"])["table"]
+    return _of_ratio(one * 1e3, many * 1e3, "ms", 0)
+
+
+def _tpch() -> Figure:
+    from ..tpch import data, run
+
+    return _of_queries(run.run(1, _SHARDS, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1)))
+
+
+def _point() -> Figure:
+    from .. import point
+
+    one, many = point.run(_SHARDS, 100_000, 5000)
+    return _of_ratio(one * 1e6, many * 1e6, "µs", 0)
+
+
+def _route() -> Figure:
+    from .. import route
+
+    took_us = route.run(_SHARDS, 1000) * 1e6
+    return Figure(took_us, f"{took_us:.1f} µs")
+
+
+def _inserts() -> Figure:
+    from .. import write
+
+    one, many = write.run(8, 1, 1000, 5)[1]
+    return _of_ratio(1e6 / one, 1e6 / many, "µs", 0)
+
+
+ROWS = {
+    "snowflake": Row("analytical queries on a snowflake schema", "snowflake --runs 3", _snowflake, 1.05),
+    "cluster": Row("TPC-H, scale 1, on three nodes", "tpch --cluster 3", _cluster, 1.0, worst=1.3),
+    "load": Row("`COPY` of TPC-H's largest table from Parquet", "load --runs 3", _load, 1.2),
+    "start": Row("`duckraft -c 'select 1'`", "start", _start, 0.18, unit="s"),
+    "memory": Row("least `memory_limit` to sort 3 million rows", "memory sort", _memory, 1.5),
+    "printing": Row(
+        "a table that fits the terminal: processor time", "output table --runs 7", _printing, 1.5
+    ),
+    "tpch": Row("TPC-H, scale 1, embedded", "tpch", _tpch),
+    "point": Row("a row by its key, embedded", "point", _point),
+    "route": Row("planning that, for a new literal", "route --iterations 1000", _route),
+    "inserts": Row("a single row inserted, on disk, 8 shards", "write --sessions 1 --rows 1000", _inserts),
+}
+
+
+if __name__ == "__main__":
+    Path(sys.argv[2]).write_text(json.dumps(asdict(ROWS[sys.argv[1]].measure())), encoding="utf-8")

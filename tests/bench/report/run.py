@@ -1,0 +1,97 @@
+"""The report: the main benchmarks in one run, each beside its goal, and beside what an earlier revision gives.
+
+Promises: both products are measured by today's benchmarks, one right after the other, each in a process of its own. A
+row is printed as soon as it is known; one that fails says why, and the others go on.
+Leaves to others: what is measured (`rows.py`), the page (`page.py`).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+
+from . import page
+from .rows import ROWS, Figure, Row
+
+ROOT = Path(__file__).parents[3]
+
+_IMPORT_ROOT = "tests/_importroot"
+_PRODUCT = ("engine", "proxy", "shell", _IMPORT_ROOT)
+_NOISE = 1.05
+"""A figure counts as worse from so many times the one before."""
+_LAST_LINES = 12
+
+
+def run(names: Sequence[str], before: str | None, *, write: bool, verbose: bool) -> bool:
+    """Print the rows of these names as a table in Markdown. Returns whether all could be measured.
+
+    before: a revision of git. write: the figures go into the page, too. verbose: show what the benchmarks print.
+    """
+    with tempfile.TemporaryDirectory(prefix="duckraft-report-") as place:
+        products = (
+            {"Now": ROOT} if before is None else {"Before": check_out(before, Path(place)), "Now": ROOT}
+        )
+        click.echo(f"{page.machine()}\n")
+        click.echo(page.heading(["What", *products, "Goal", "", page.COMMAND]))
+        is_whole = True
+        for name in names:
+            row = ROWS[name]
+            figures = [measure(name, product, verbose=verbose) for product in products.values()]
+            texts = ["failed" if figure is None else figure.text for figure in figures]
+            judged = verdict(row, figures[-1], None if before is None else figures[0])
+            click.echo(page.line([row.what, *texts, row.goal_text, judged, f"`{row.command}`"]))
+            if write and figures[-1] is not None:
+                page.write(ROOT / "docs" / "performance.md", row, figures[-1])
+            is_whole = is_whole and None not in figures
+    return is_whole
+
+
+def verdict(row: Row, now: Figure | None, before: Figure | None) -> str:
+    """Whether a goal is reached, and whether a figure has got worse."""
+    if now is None:
+        return ""
+    words = []
+    if row.goal is not None:
+        words.append("reached" if now.value <= row.goal and now.worst <= row.worst else "missed")
+    if before is not None and now.value > before.value * _NOISE:
+        words.append("worse")
+    return ", ".join(words)
+
+
+def check_out(revision: str, folder: Path) -> Path:
+    """Put the product of a revision into a folder, and return that. Raises click.ClickException."""
+    command = ["git", "archive", "--end-of-options", revision, *_PRODUCT]
+    archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode:
+        raise click.ClickException(f"git has no product at {revision}: {archive.stderr.decode().strip()}")
+    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)
+    return folder
+
+
+def measure(name: str, product: Path, *, verbose: bool) -> Figure | None:
+    """A row's figure with the product in this folder; None if its benchmark fails, whose last words are shown."""
+    # Without its bytecode a product would be compiled at each start.
+    environment = {key: value for key, value in os.environ.items() if key != "PYTHONDONTWRITEBYTECODE"}
+    environment["PYTHONPATH"] = str(product / _IMPORT_ROOT)
+    with tempfile.NamedTemporaryFile(suffix=".json") as file:
+        done = subprocess.run(
+            [sys.executable, "-m", "tests.bench.report.rows", name, file.name],
+            cwd=ROOT,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        if verbose or done.returncode:
+            lines = done.stdout.splitlines()
+            click.echo("\n".join(lines if verbose else lines[-_LAST_LINES:]), err=True)
+        return None if done.returncode else Figure(**json.load(file))

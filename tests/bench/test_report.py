@@ -1,0 +1,61 @@
+"""The report judges figures, goes on after a failure, and rewrites only what it has measured."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+import pytest
+
+from .report import page, run
+from .report.rows import ROWS, Figure
+
+
+@pytest.mark.parametrize(
+    ("name", "now", "before", "expected"),
+    [
+        ("cluster", Figure(0.9, "", worst=1.3), None, "reached"),
+        ("cluster", Figure(0.9, "", worst=1.4), None, "missed"),
+        ("load", Figure(1.5, ""), Figure(1.3, ""), "missed, worse"),
+        ("route", Figure(25.5, ""), Figure(25, ""), ""),
+        ("route", Figure(30, ""), Figure(25, ""), "worse"),
+    ],
+)
+def test_a_figure_is_judged(name: str, now: Figure, before: Figure | None, expected: str) -> None:
+    assert run.verdict(ROWS[name], now, before) == expected
+
+
+def test_a_row_is_written_in_the_place_of_the_one_before(tmp_path: Path) -> None:
+    file = tmp_path / "performance.md"
+    file.write_text((run.ROOT / "docs" / "performance.md").read_text())
+    for name in reversed(ROWS):
+        page.write(file, ROWS[name], Figure(1, f"old {name}"))
+    old = file.read_text()
+    assert sorted(ROWS, key=lambda name: old.index(f"| old {name} |")) == list(ROWS)
+    page.write(file, ROWS["load"], Figure(2, "new"))
+    assert file.read_text() == old.replace("old load", "new")
+
+
+def test_another_product_is_measured_and_its_failure_ends_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    package = tmp_path / "tests" / "_importroot" / "duckraft"
+    package.mkdir(parents=True)
+    (package / "__init__.py").write_text("raise ImportError('the old one')")
+    measure = run.measure
+    monkeypatch.setattr(run, "check_out", lambda *_: tmp_path)
+    monkeypatch.setattr(
+        run,
+        "measure",
+        lambda name, product, **how: (
+            Figure(1, "fine") if product == run.ROOT else measure(name, product, **how)
+        ),
+    )
+    assert not run.run(["route", "point"], "old", write=False, verbose=False)
+    printed = capsys.readouterr()
+    assert printed.out.count("| failed | fine |") == printed.err.count("ImportError: the old one") == 2
+
+
+def test_an_unknown_revision_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(click.ClickException, match="git has no product at no-such-revision"):
+        run.check_out("no-such-revision", tmp_path)
