@@ -14,7 +14,7 @@ import click
 import duckdb
 
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import Cluster, Node, Place, node
+from tests.cluster.processes import PATIENCE_S, Cluster, Node, Place, node
 
 from . import data
 from .run import Comparison, measure
@@ -64,7 +64,9 @@ def _wait_for_replicas(primary: Node) -> None:
 
     A query on one of them does not wait for it, since the primary answers for a node that is behind.
     """
-    while True:
+    deadline = time.monotonic() + 5 * PATIENCE_S
+    while time.monotonic() < deadline:
         time.sleep(_REPORTS_S)
         if primary.ask(_ALL_APPLIED) == [(True,)]:
             return
+    raise TimeoutError("the replicas do not catch up with the load")
