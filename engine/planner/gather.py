@@ -16,7 +16,7 @@ from sqlglot import exp
 from ..catalog.model import Table
 from ..sql.lexer import Kind, significant
 from ..types import quote_identifier
-from .analysis import Analysis, TableRef
+from .analysis import REF, Analysis, TableRef
 from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot
 from .tier import Tier
 
@@ -73,10 +73,12 @@ def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
 
 
 def _means_no_column(star: exp.Star) -> bool:
-    """Whether it only asks for rows: `count(*)`, `EXISTS (SELECT * FROM … WHERE …)`."""
+    """Whether it only asks for rows, as in `count(*)` and `EXISTS (SELECT * FROM …)`, or for those of subqueries."""
     around = star.parent
     if not isinstance(around, exp.Select):
         return isinstance(around, exp.Count)
+    if not any(REF in table.meta and table.parent_select is around for table in around.find_all(exp.Table)):
+        return True
     parts = {name for name, value in around.args.items() if value}
     is_plain = parts <= {"expressions", "from_", "joins", "where"} and not any(star.args.values())
     return is_plain and isinstance(around.parent, exp.Exists)

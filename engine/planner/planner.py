@@ -173,7 +173,7 @@ def _split(
     text = query.analysis.text
     outcome = as_written = split(query, catalog.version, binder, moving)
     rewritten = (
-        rewrite(query.analysis, catalog, binder, moves=moving is not None)
+        rewrite(query.analysis, catalog, binder, moves=moving is not None, statistics=statistics)
         if isinstance(outcome, str) or outcome.moved_bytes
         else None
     )

@@ -37,6 +37,10 @@ MOST_GROUPS = 4096
 Measured on lineitem of TPC-H, split against gathered: 4 groups 0.86, 2,500 groups 1.03, 10,000 groups 1.26.
 """
 
+MOST_REPEATED_ROWS = 4096
+"""Of reference tables. Measured on star joins with a calendar over four shards, split against gathered: 1.2 to 2.3."""
+_ROWS_TO_A_REPEATED = 100
+
 _ALIAS = "merged"
 """The fragment's name inside the merge SQL of its block."""
 
@@ -80,6 +84,8 @@ def push_block(
     shape = _shape_of(block, grouping, moving)
     if isinstance(shape, str):
         return shape
+    if moving is None and _repeats_much(block, binder):
+        return "each shard would read and hash the same reference tables"
     if not binder.same_meaning(text, block.select.sql(dialect=DIALECT)):
         return "the statement cannot be written anew without changing it"
     columns = binder.describe(text)
@@ -190,6 +196,19 @@ def _push_parts(block: Block, grouping: Grouping, columns: Sequence[Column], bin
         text_of.append(f" GROUP BY {', '.join(map(str, range(1, len(grouping.groups) + 1)))}")
     merge = _merge_of_parts(select, grouping, names, columns)
     return merge if isinstance(merge, str) else (tuple(text_of), *merge, tuple(states.items()))
+
+
+def _repeats_much(block: Block, binder: Binder) -> bool:
+    """Whether the work on reference tables, which each shard does again, costs more than pushing a block saves."""
+    if len(block.shards) < 2 or not any(ref.table.is_reference for ref in block.refs):
+        return False
+    rows = {ref: binder.estimated_rows(f"FROM {ref.node.sql(dialect=DIALECT)}") or 0 for ref in block.refs}
+    sharded = [count for ref, count in rows.items() if not ref.table.is_reference]
+    repeated = (sum(rows.values()) - sum(sharded)) * (len(block.shards) - 1)
+    # Only a join of sharded tables is quicker in parts.
+    return repeated > MOST_REPEATED_ROWS and (
+        len(sharded) == 1 or repeated * _ROWS_TO_A_REPEATED > sum(sharded)
+    )
 
 
 def _has_many_groups(block: Block, grouping: Grouping, binder: Binder) -> bool:

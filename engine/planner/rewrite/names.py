@@ -5,16 +5,23 @@ All answers are for the safe side: what is not certain is said not to be so.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Sequence
+
 from sqlglot import exp
 
-from ..analysis import Analysis, TableRef, resolve
+from ..analysis import REF, Analysis, TableRef, resolve
 from ..binder import Binder
 from ..block import function_name
 from ..conditions import has_column
+from ..moving import INTEGERS
+from ..parsing import DIALECT
 
 _RELATIONAL = (exp.Subquery, exp.From, exp.Join, exp.CTE, exp.With, exp.Select, exp.SetOperation)
 _PLAIN_TABLE = frozenset({"this", "db", "alias"})
 _PLAIN_SUBQUERY = frozenset({"this", "alias"})
+_EXACT = frozenset({"BOOLEAN", "VARCHAR", "UUID", "DATE", "TIMESTAMP"})
+_DECIMAL = re.compile(r"DECIMAL\(\d+,\d+\)")
 
 
 def set_args(node: exp.Expr) -> set[str]:
@@ -65,6 +72,34 @@ def is_repeatable(root: exp.Expr, binder: Binder) -> bool:
         elif known.kind == "macro" or not known.consistent:
             return False
     return True
+
+
+def is_exact(kind: str) -> bool:
+    """Whether equal values of a type are the same in every way; 0.0 and -0.0 are not, nor 1 month and 30 days."""
+    return kind in INTEGERS or kind in _EXACT or _DECIMAL.fullmatch(kind) is not None
+
+
+def is_closed(query: exp.Expr, binder: Binder) -> bool:
+    """Whether a query means the same wherever it stands: it reads tables only, and no column from around it."""
+    if any(REF not in table.meta for table in query.find_all(exp.Table)):
+        return False
+    return binder.describe(query.sql(dialect=DIALECT)) is not None
+
+
+def takes_common_tables(root: exp.Expr) -> bool:
+    """Whether `add_common_tables` may be called for a statement."""
+    with_clause = root.args.get("with_")
+    is_recursive = with_clause is not None and with_clause.args.get("recursive")
+    return isinstance(root, (exp.Select, exp.SetOperation)) and not is_recursive
+
+
+def add_common_tables(root: exp.Expr, tables: Sequence[exp.CTE]) -> None:
+    """Put common table expressions before those that a statement has."""
+    with_clause = root.args.get("with_")
+    if with_clause is None:
+        root.set("with_", exp.With(expressions=list(tables)))
+    else:
+        with_clause.set("expressions", [*tables, *with_clause.expressions])
 
 
 def fresh_name(root: exp.Expr, base: str) -> str:

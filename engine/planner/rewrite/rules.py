@@ -4,14 +4,14 @@ Over a union of shards DuckDB loses some of what it does for a table: shared sca
 counts, aggregates moved below joins. Statements that need these are written so that they do not.
 Promises: a rewritten statement gives the same rows, with the same names and types, but for the last bits of sums of
 floating-point numbers. It may fail on a value that the original one never looks at; then the original is to be run.
-Leaves to others: when to rewrite at all (`planner.py`); what each rule asks (`window.py`, `sharing.py`,
-`semijoin.py`, `eager.py`, `reduction.py`).
+Leaves to others: when to rewrite at all (`planner.py`); what each rule asks (its module).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from sqlglot import exp
 
@@ -19,12 +19,17 @@ from ...catalog.model import Catalog
 from ..analysis import Analysis, analyse
 from ..binder import Binder
 from ..parsing import DIALECT
+from ..statistics import Statistics
 from .eager import aggregate_before_joins
+from .equal import share_subqueries
 from .flattening import aggregate_without_subquery
 from .names import is_repeatable
 from .reduction import reduce_largest
+from .self_join import self_joins_as_groups
 from .semijoin import exists_as_joins
 from .sharing import share_joins
+from .star_parts import aggregate_facts_first
+from .totals import fuse_totals
 from .window import correlated_as_windows
 
 
@@ -55,6 +60,9 @@ _MOVING_RULES = (
 """Those that gain something only where rows cost something to move."""
 
 _RULES = (
+    _Rule(share_subqueries, exp.Subquery, "a subquery that stands in the statement twice is run once"),
+    _Rule(fuse_totals, exp.Subquery, "totals of the same tables are taken in one pass"),
+    _Rule(self_joins_as_groups, exp.NEQ, "a join of a table with itself is a grouping"),
     _Rule(
         correlated_as_windows,
         exp.Subquery,
@@ -67,16 +75,32 @@ _RULES = (
 )
 
 
-def rewrite(analysis: Analysis, catalog: Catalog, binder: Binder, *, moves: bool = False) -> Rewritten | None:
+def _rules(statistics: Statistics | None, *, moves: bool) -> tuple[_Rule, ...]:
+    if moves:
+        return (*_MOVING_RULES, *_RULES)
+    if statistics is None:
+        return _RULES
+    because = "facts are aggregated by their keys before dimensions are joined"
+    return (*_RULES, _Rule(partial(aggregate_facts_first, statistics=statistics), exp.Join, because))
+
+
+def rewrite(
+    analysis: Analysis,
+    catalog: Catalog,
+    binder: Binder,
+    *,
+    moves: bool = False,
+    statistics: Statistics | None = None,
+) -> Rewritten | None:
     """The statement after every rule that fits; None if none does. `analysis` itself stays as it is.
 
-    moves: whether rows cost something to move.
+    moves: whether rows cost something to move. statistics: of the shards; without them no rule is used that needs them.
     """
     if not isinstance(analysis.root, exp.Query) or not is_repeatable(analysis.root, binder):
         return None
     current = analysis
     reasons: list[str] = []
-    for rule in (*_MOVING_RULES, *_RULES) if moves else _RULES:
+    for rule in _rules(statistics, moves=moves):
         changed = _apply(rule, current, catalog, binder)
         if changed is not None:
             current = changed

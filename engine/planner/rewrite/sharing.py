@@ -21,7 +21,7 @@ from ..conditions import has_column
 from ..parsing import DIALECT
 from .join import join_of
 from .merging import select_of
-from .names import fresh_name, owner, set_args
+from .names import add_common_tables, fresh_name, owner, set_args, takes_common_tables
 
 MOST_ROWS = 2_000_000
 """A join with more rows than these is rather made twice than kept."""
@@ -42,23 +42,16 @@ class _Block:
 def share_joins(analysis: Analysis, binder: Binder) -> bool:
     """Make common table expressions of joins that are there twice, in place. Returns whether anything was changed."""
     root = analysis.root
-    with_clause = root.args.get("with_")
-    if not isinstance(root, (exp.Select, exp.SetOperation)):
-        return False
-    if with_clause is not None and with_clause.args.get("recursive"):
+    if not takes_common_tables(root):
         return False
     shared: list[exp.CTE] = []
     for blocks in _equal_blocks(analysis).values():
         first = blocks[0]
         if len(blocks) > 1 and (binder.estimated_rows(_text_of(first)) or 0) <= MOST_ROWS:
             shared.append(_share(blocks, fresh_name(root, f"shared_{len(shared) + 1}")))
-    if not shared:
-        return False
-    if with_clause is None:
-        root.set("with_", exp.With(expressions=shared))
-    else:
-        with_clause.set("expressions", shared + with_clause.expressions)
-    return True
+    if shared:
+        add_common_tables(root, shared)
+    return bool(shared)
 
 
 def _equal_blocks(analysis: Analysis) -> dict[_Key, list[_Block]]:

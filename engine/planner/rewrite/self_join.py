@@ -1,0 +1,129 @@
+"""A join of a table with itself that only asks which keys have two different values is a grouping.
+
+`k IN (SELECT a.k FROM t a, t b WHERE a.k = b.k AND a.x <> b.x)` makes n × (n − 1) rows of a key that has n, to learn
+what `GROUP BY k HAVING min(x) <> max(x)` tells. DuckDB sees that of a table, but not of a union. Measured on the
+snowflake schema of `tests/bench`: `split_and_refunded` goes from 9 to 1.1 of one DuckDB.
+Promises: only where it cannot count how often a key comes: in an IN, or in a common table expression that only such
+subqueries read.
+"""
+
+from __future__ import annotations
+
+from sqlglot import exp
+
+from ..aggregate import is_aggregate
+from ..analysis import REF, Analysis
+from ..binder import Binder
+from ..moving import type_of
+from .join import Join, join_of
+from .merging import select_of
+from .names import is_exact, is_plain_source, owner, set_args, sources_of
+
+_PLAIN = frozenset({"expressions", "from_", "joins", "where", "distinct"})
+
+
+def self_joins_as_groups(analysis: Analysis, binder: Binder) -> bool:
+    """Turn what can be turned, in place. Returns whether anything was."""
+    changed = False
+    for select in list(analysis.root.find_all(exp.Select)):
+        join = join_of(analysis, select) if _only_joins(select, binder) else None
+        compared = None if join is None else _compared(join, binder)
+        if join is None or compared is None:
+            continue
+        key, value = (exp.column(name, table=join.refs[0].name, quoted=True) for name in compared)
+        items = _items_read(analysis, select, binder)
+        if not items or not all(_is_column(analysis, select, item.unalias(), key.name) for item in items):
+            continue
+        named = [exp.alias_(key, item.alias_or_name, quoted=True) for item in items]
+        grouped = select_of(join.refs[:1], named, [key.is_(exp.null()).not_()]).group_by(key.copy())
+        select.replace(grouped.having(exp.Min(this=value.copy()).neq(exp.Max(this=value.copy()))))
+        changed = True
+    return changed
+
+
+def _only_joins(select: exp.Select, binder: Binder) -> bool:
+    """Whether each row of a SELECT is made of one row of each of its sources, whatever the others are."""
+    distinct = select.args.get("distinct")
+    if set_args(select) - _PLAIN or (distinct is not None and distinct.args.get("on")):
+        return False
+    nodes = [node for item in select.expressions for node in item.walk()]
+    if any(isinstance(node, (exp.Window, exp.Query)) or is_aggregate(node, binder) for node in nodes):
+        return False
+    joins = select.args.get("joins") or []
+    return all(map(is_plain_source, sources_of(select))) and not any(
+        join.method or join.args.get("using") for join in joins
+    )
+
+
+def _compared(join: Join, binder: Binder) -> tuple[str, str] | None:
+    """The column that is to be equal and the one that is to differ, if a join asks nothing else of a table and
+    itself."""
+    first, *others = join.refs
+    if join.optional is not None or len(others) != 1 or others[0].table is not first.table:
+        return None
+    if len(join.conditions) != 2 or first.table.is_reference or binder.is_collated(first.table):
+        return None
+    found: dict[type[exp.Expr], str] = {}
+    for condition, refs in join.conditions:
+        sides = [side.unnest() for side in condition.iter_expressions()]
+        names = {side.name.lower() if isinstance(side, exp.Column) else "" for side in sides}
+        if len(refs) == 2 and len(names) == 1 and is_exact(type_of(first, name := names.pop())):
+            found[type(condition)] = name
+    return (found[exp.EQ], found[exp.NEQ]) if found.keys() == {exp.EQ, exp.NEQ} else None
+
+
+def _is_column(analysis: Analysis, select: exp.Select, node: exp.Expr, name: str) -> bool:
+    return (
+        isinstance(node, exp.Column)
+        and node.name.lower() == name
+        and owner(analysis, select, node) is not None
+    )
+
+
+def _items_read(analysis: Analysis, select: exp.Select, binder: Binder) -> list[exp.Expr] | None:
+    """The result columns of a SELECT that something may read; None if it may count how often a row comes."""
+    if _is_looked_into(select):
+        return list(select.expressions)
+    cte = select.parent
+    if (
+        not isinstance(cte, exp.CTE)
+        or cte.args["alias"].columns
+        or (cte.parent and cte.parent.args.get("recursive"))
+    ):
+        return None
+    names: set[str] = set()
+    for table in analysis.root.find_all(exp.Table):
+        if REF not in table.meta and table.name.lower() == cte.alias.lower():
+            read = _names_read(table, binder)
+            if read is None:
+                return None
+            names |= read
+    if not all(isinstance(item.unalias(), exp.Column) and not item.is_star for item in select.expressions):
+        return None
+    if len({item.alias_or_name.lower() for item in select.expressions}) < len(select.expressions):
+        return None  # DuckDB would number them.
+    return [item for item in select.expressions if item.alias_or_name.lower() in names]
+
+
+def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
+    """The names that may mean columns of a table; None if it is read as a whole, or its equal rows may count."""
+    reader = table.parent_select
+    if reader is None or not _is_looked_into(reader) or not _only_joins(reader, binder):
+        return None
+    if not any(table is source for source in sources_of(reader)) or table.alias_column_names:
+        return None
+    columns = list(reader.find_all(exp.Column))
+    if reader.find(exp.Star, exp.Columns) or any(
+        one.name.lower() == table.alias_or_name.lower() for one in columns
+    ):
+        return None
+    return {part.name.lower() for column in columns for part in column.parts}
+
+
+def _is_looked_into(select: exp.Select) -> bool:
+    """Whether it is the subquery of an IN or of an EXISTS."""
+    around = select.parent
+    is_among = isinstance(around, exp.Subquery) and around.arg_key == "query" and set_args(around) == {"this"}
+    return isinstance(around, exp.Exists) or (
+        is_among and around is not None and isinstance(around.parent, exp.In)
+    )

@@ -1,0 +1,169 @@
+"""A star join: one sharded table of facts, and reference tables each of which is joined to it by one integer key.
+
+DuckDB takes a fifth of a calendar for any range of dates, and does not know that the facts cover five of its hundred
+years. Reference tables are small and at hand, so what their conditions leave is counted instead.
+Promises: no question reads more than `MOST_COUNTED` rows, whatever the size of the facts. The figures choose among
+plans that are all right.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from sqlglot import exp
+
+from ...lazy import dataclass
+from ..analysis import Analysis, TableRef
+from ..binder import Binder
+from ..moving import INTEGERS, type_of
+from ..parsing import DIALECT
+from ..statistics import Statistics
+from .join import join_of, joins_two_tables
+from .merging import select_of
+from .names import owner
+
+MOST_COUNTED = 250_000
+"""Of a larger reference table DuckDB's estimate is taken."""
+_SAMPLE_ROWS = 8192
+_ONE = exp.Literal.number(1)
+
+Keys = Mapping[TableRef, Sequence[exp.Column]]
+"""Columns that are grouped by, each once, by their tables."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Dimension:
+    """A reference table whose `key` equals `foreign_key` of the facts. filters: the conditions on it alone."""
+
+    ref: TableRef
+    key: exp.Column
+    foreign_key: exp.Column
+    filters: list[exp.Expr]
+
+    def conditions(self) -> list[exp.Expr]:
+        """All that joins it to the facts."""
+        return [exp.EQ(this=self.foreign_key.copy(), expression=self.key.copy()), *self.filters]
+
+
+@dataclass(frozen=True, slots=True)
+class Star:
+    """The FROM and WHERE of a SELECT. filters: the conditions on the facts alone."""
+
+    facts: TableRef
+    filters: list[exp.Expr]
+    dimensions: list[Dimension]
+
+
+def star_of(analysis: Analysis, select: exp.Select) -> Star | None:
+    """The star that a SELECT joins; None if it joins anything else."""
+    join = join_of(analysis, select)
+    if join is None or join.optional is not None:
+        return None
+    facts, *more = [ref for ref in join.refs if not ref.table.is_reference] or [None]
+    if facts is None or more:
+        return None
+    filters = {ref: [one for one, refs in join.conditions if refs == {ref}] for ref in join.refs}
+    dimensions: dict[TableRef, Dimension] = {}
+    for condition, refs in join.conditions:
+        if len(refs) == 1:
+            continue
+        if facts not in refs or not joins_two_tables(condition, refs):
+            return None
+        columns = {owner(analysis, select, column): column for column in condition.find_all(exp.Column)}
+        (ref,) = refs - {facts}
+        if ref in dimensions or any(type_of(one, columns[one].name) not in INTEGERS for one in refs):
+            return None
+        dimensions[ref] = Dimension(ref, columns[ref], columns[facts], filters[ref])
+    if len(dimensions) < len(join.refs) - 1:
+        return None
+    return Star(facts, filters[facts], list(dimensions.values()))
+
+
+def all_rows(ref: TableRef, statistics: Statistics) -> int:
+    """About how many rows a table has."""
+    return sum(statistics.rows(ref.table, shard) for shard in range(ref.table.strategy.shard_count))
+
+
+@dataclass(frozen=True, slots=True)
+class Size:
+    """About how many rows a join gives, and how many groups they make at most."""
+
+    rows: float
+    groups: float
+
+
+def size_of(star: Star, by: Keys, binder: Binder, statistics: Statistics) -> Size | None:
+    """The size of a star that is grouped by these columns; None if it cannot be told."""
+    rows, own = all_rows(star.facts, statistics), by.get(star.facts, ())
+    left = binder.estimated_rows(_text(star.facts, [_ONE], star.filters)) if star.filters else rows
+    deciding = [*own, *(dimension.foreign_key for dimension in star.dimensions if dimension.ref in by)]
+    sampled = _sampled_groups(star.facts, deciding, binder)
+    if left is None or sampled is None:
+        return None
+    # Groups have two bounds: all combinations of the values; and as many to a row as the first rows make, which is far
+    # less where the lines of an order lie together.
+    joined, combined, clustered = float(left), 1.0, rows * sampled
+    for dimension in star.dimensions:
+        if not dimension.filters and dimension.ref not in by:
+            continue
+        counted = _counted(star, dimension, by.get(dimension.ref, [dimension.key]), binder, statistics)
+        if counted is None:
+            return None
+        share, values = counted
+        joined *= share
+        if dimension.ref in by:
+            combined, clustered = combined * values, clustered * share
+    for column in own:
+        bounds = _bounds(star.facts, column, statistics)
+        combined *= rows if bounds is None else bounds[1] - bounds[0] + 1
+    return Size(joined, min(combined, clustered))
+
+
+def _counted(
+    star: Star, dimension: Dimension, columns: Sequence[exp.Column], binder: Binder, statistics: Statistics
+) -> tuple[float, int] | None:
+    """Of the rows of a dimension whose keys the facts may have: the share that meets its conditions, and how many
+    values these have in the columns."""
+    rows = all_rows(dimension.ref, statistics)
+    if rows > MOST_COUNTED:
+        passing = binder.estimated_rows(_text(dimension.ref, [_ONE], dimension.filters))
+        return None if passing is None else (passing / rows, passing)
+    bounds = _bounds(star.facts, dimension.foreign_key, statistics)
+    if bounds is None:
+        return None
+    # TRY: an error would end a transaction that the connection is in.
+    met = exp.Try(this=exp.and_(*dimension.filters)) if dimension.filters else exp.true()
+    among = _text(
+        dimension.ref, [exp.alias_(met, "met"), _grouped(columns)], [dimension.key.between(*bounds)]
+    )
+    found = binder.counts(
+        f"SELECT count(*) FILTER (met), count(*), count(DISTINCT grouped) FILTER (met) FROM ({among})"
+    )
+    return None if found is None else (found[0] / max(1, found[1]), found[2])
+
+
+def _bounds(ref: TableRef, column: exp.Column, statistics: Statistics) -> tuple[int, int] | None:
+    """The least and the greatest value of a column of integers, on the shards that tell."""
+    name = column.name.lower()
+    if type_of(ref, name) not in INTEGERS:
+        return None
+    told = [shard.columns.get(name) for shard in statistics.bounds(ref.table, [name]) if shard is not None]
+    known = [bounds for bounds in told if bounds is not None and bounds.least is not None]
+    return (min(one.least for one in known), max(one.greatest for one in known)) if known else None
+
+
+def _sampled_groups(facts: TableRef, columns: Sequence[exp.Column], binder: Binder) -> float | None:
+    """How many groups to a row the first rows of a table make."""
+    first = f"{_text(facts, [_grouped(columns)], [])} LIMIT {_SAMPLE_ROWS}"
+    found = binder.counts(f"SELECT count(DISTINCT grouped), count(*) FROM ({first})")
+    return found[0] / found[1] if found is not None and found[1] else None
+
+
+def _grouped(columns: Sequence[exp.Column]) -> exp.Expr:
+    return exp.alias_(
+        exp.Anonymous(this="hash", expressions=[column.copy() for column in columns]), "grouped"
+    )
+
+
+def _text(ref: TableRef, expressions: Sequence[exp.Expr], conditions: Sequence[exp.Expr]) -> str:
+    return select_of([ref], expressions, conditions).sql(dialect=DIALECT)

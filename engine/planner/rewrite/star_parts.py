@@ -1,0 +1,180 @@
+"""The facts of a star join aggregated by their keys, before the dimensions that name the groups are joined.
+
+`SELECT brand, sum(paid) FROM sales, product WHERE sale_product = product_id GROUP BY brand` looks up and hashes a text
+for each sale. Summed by `sale_product` first, that is done once for each product. The same serves a SELECT whose equal
+rows count once, as a side of INTERSECT. Measured on the snowflake schema of `tests/bench`: such queries take 0.5 to
+0.85 of the time.
+Promises: the same rows, also where a dimension has a key twice: each part is then joined twice, as its rows were.
+Leaves to others: what a star is, and how large (`star.py`); what its SELECT needs of it (`star_uses.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from sqlglot import exp
+
+from ...types import Column
+from ..analysis import Analysis, TableRef
+from ..binder import Binder
+from ..mergeable import Kinds, TwoSteps, plain_call, telling_arguments, two_steps
+from ..moving import type_of
+from ..parsing import DIALECT
+from ..statistics import Statistics
+from .merging import select_of
+from .names import fresh_name, is_exact, is_relation
+from .star import Dimension, Keys, Star, all_rows, size_of, star_of
+from .star_uses import Aggregate, Uses, uses_of
+
+LEAST_ROWS = 100_000
+"""Of the join. With fewer, one more aggregation costs more than all that it could save."""
+ROWS_TO_A_GROUP = 6
+"""At least."""
+
+
+def aggregate_facts_first(analysis: Analysis, binder: Binder, statistics: Statistics) -> bool:
+    """Aggregate the facts first where that pays, in place. Returns whether anything was changed."""
+    if "COLLATE" in analysis.text.upper() or any(binder.is_collated(ref.table) for ref in analysis.refs):
+        return False
+    changed = False
+    for select in list(analysis.root.find_all(exp.Select)):
+        star = star_of(analysis, select) if is_relation(select) else None
+        if star is None or all_rows(star.facts, statistics) < LEAST_ROWS:
+            continue
+        uses = uses_of(analysis, select, star, binder)
+        if uses is None or not (late := _joined_late(star, uses)):
+            continue
+        keys = _keys(star, uses, late)
+        if keys is None or not _pays(star, keys, late, binder, statistics):
+            continue
+        columns = binder.describe(select.sql(dialect=DIALECT))
+        steps = _steps(star, uses, binder)
+        if columns is not None and steps is not None:
+            parts = _Parts(fresh_name(analysis.root, "facts"), keys)
+            _name_results(select, columns)
+            parts.read_instead(uses, steps)
+            _join(select, star, late, parts)
+            changed = True
+    return changed
+
+
+def _joined_late(star: Star, uses: Uses) -> list[Dimension]:
+    """The dimensions that give texts, or decide which rows an aggregate takes.
+
+    One that gives numbers only, such as the year, makes fewer groups than its key does, and they are as quick to hash.
+    """
+    wanted = {ref for column, ref in uses.columns if type_of(ref, column.name) == "VARCHAR"}
+    wanted |= {aggregate.gate.ref for aggregate in uses.aggregates if aggregate.gate is not None}
+    needed = {ref for aggregate in uses.aggregates for ref in aggregate.refs}
+    return [dimension for dimension in star.dimensions if dimension.ref in wanted - needed]
+
+
+def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
+    """What the facts are grouped by; None if values of a column may be equal and yet be told apart, as 0.0 and -0.0."""
+    found: dict[TableRef, dict[str, exp.Column]] = {}
+    outside = {dimension.ref for dimension in late}
+    for column, ref in (*((dimension.foreign_key, star.facts) for dimension in late), *uses.columns):
+        if ref not in outside:
+            if not is_exact(type_of(ref, column.name)):
+                return None
+            found.setdefault(ref, {}).setdefault(column.name.lower(), column.copy())
+    return {ref: list(columns.values()) for ref, columns in found.items()}
+
+
+def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, statistics: Statistics) -> bool:
+    # Of a foreign key's values only those count that the dimension's conditions leave.
+    foreign = {dimension.foreign_key.name.lower() for dimension in late}
+    own = [column for column in keys[star.facts] if column.name.lower() not in foreign]
+    by = {**keys, star.facts: own, **{dimension.ref: [dimension.key] for dimension in late}}
+    size = size_of(star, by, binder, statistics)
+    return size is not None and size.rows >= max(LEAST_ROWS, ROWS_TO_A_GROUP * size.groups)
+
+
+def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoSteps] | None:
+    """How each aggregate is made of plain values; None if one is not."""
+    if not uses.aggregates:
+        return []
+    calls = [aggregate.call for aggregate in uses.aggregates]
+    arguments = [telling_arguments(call) for call in calls]
+    written = [aggregate.node for aggregate in uses.aggregates]
+    asked = [*written, *(exp.AnyValue(this=one.copy()) for given in arguments for one in given)]
+    refs = [star.facts, *(dimension.ref for dimension in star.dimensions)]
+    described = binder.describe(select_of(refs, asked, []).sql(dialect=DIALECT))
+    if described is None:
+        return None
+    kinds = iter([column.type for column in described[len(calls) :]])
+    steps = [
+        two_steps(call, calls, uses.is_grouped, Kinds(result.type, tuple(next(kinds) for _ in given)))
+        for call, given, result in zip(calls, arguments, described, strict=False)
+    ]
+    return None if any(step.exported for step in steps) else steps
+
+
+def _name_results(select: exp.Select, columns: Sequence[Column]) -> None:
+    """Write out the names that DuckDB takes from the text, which is about to change."""
+    for item, column in zip(list(select.expressions), columns, strict=True):
+        if not isinstance(item, exp.Alias):
+            named = exp.Alias(alias=exp.to_identifier(column.name, quoted=True))
+            item.replace(named)
+            named.set("this", item)
+
+
+class _Parts:
+    """The derived table that has the keys, and the parts of the aggregates. alias: its name."""
+
+    def __init__(self, alias: str, keys: Keys) -> None:
+        self._alias = alias
+        self._keys = {(ref, column.name.lower()): column for ref in keys for column in keys[ref]}
+        self._parts: list[exp.Expr] = []
+
+    def key(self, ref: TableRef, column: exp.Column) -> exp.Column | None:
+        """What stands for a column that it is grouped by; None for other columns."""
+        named = (ref, column.name.lower())
+        return self._column(list(self._keys).index(named)) if named in self._keys else None
+
+    def read_instead(self, uses: Uses, steps: Sequence[TwoSteps]) -> None:
+        """Have the SELECT read this table's columns, and merge its parts."""
+        for column, ref in uses.columns:
+            if (key := self.key(ref, column)) is not None:
+                column.replace(key)
+        for aggregate, step in zip(uses.aggregates, steps, strict=True):
+            aggregate.node.replace(self._merged(aggregate, step))
+
+    def derived(self, star: Star, late: Sequence[Dimension]) -> exp.Subquery:
+        """Its query: all of the star but the dimensions that are joined late."""
+        early = [dimension for dimension in star.dimensions if dimension not in late]
+        conditions = [*star.filters, *(one for dimension in early for one in dimension.conditions())]
+        for dimension in late:
+            if dimension.filters:  # Else rows are aggregated that have no part in the answer.
+                wanted = select_of([dimension.ref], [dimension.key], dimension.filters)
+                conditions.append(exp.In(this=dimension.foreign_key.copy(), query=exp.Subquery(this=wanted)))
+        listed = enumerate([*self._keys.values(), *self._parts])
+        named = [exp.alias_(one, self._column(number).name) for number, one in listed]
+        select = select_of([star.facts, *(dimension.ref for dimension in early)], named, conditions)
+        select.set("group", exp.Group(expressions=[column.copy() for column in self._keys.values()]))
+        return exp.Subquery(this=select, alias=exp.TableAlias(this=exp.to_identifier(self._alias)))
+
+    def _column(self, number: int) -> exp.Column:
+        return exp.column(f"{self._alias}_{number + 1}", table=self._alias)
+
+    def _merged(self, aggregate: Aggregate, step: TwoSteps) -> exp.Expr:
+        given: list[exp.Expr] = []
+        for part in step.parts:
+            self._parts.append(part)
+            column, gate = self._column(len(self._keys) + len(self._parts) - 1), aggregate.gate
+            given.append(column if gate is None else gate.around(column))
+        merged = step.merged([one.sql(dialect=DIALECT) for one in given])
+        if isinstance(plain_call(aggregate.call), exp.Count):  # Of no rows there is no part.
+            return exp.Coalesce(this=merged, expressions=[exp.Literal.number(0)])
+        return exp.Paren(this=merged)
+
+
+def _join(select: exp.Select, star: Star, late: Sequence[Dimension], parts: _Parts) -> None:
+    """Let a SELECT join the derived table with the dimensions that are left."""
+    conditions: list[exp.Expr] = []
+    for dimension in late:
+        foreign_key = parts.key(star.facts, dimension.foreign_key)
+        conditions += [exp.EQ(this=foreign_key, expression=dimension.key.copy()), *dimension.filters]
+    select.set("joins", [exp.Join(this=dimension.ref.node.copy()) for dimension in late])
+    select.set("from_", exp.From(this=parts.derived(star, late)))
+    select.set("where", exp.Where(this=exp.and_(*conditions)))

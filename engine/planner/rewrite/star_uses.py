@@ -1,0 +1,191 @@
+"""What a SELECT needs of the rows of its star join: columns, and aggregates that can be made of parts.
+
+Promises: an answer only for a SELECT that aggregates, or whose equal rows count once; and only if it is certain of each
+name in it whether that is a column, and whose.
+Leaves to others: what is done with that (`star_parts.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from sqlglot import exp
+
+from ...lazy import dataclass
+from ..aggregate import is_aggregate
+from ..analysis import Analysis, TableRef
+from ..binder import Binder
+from ..block import SELECT_PARTS
+from ..conditions import has_column
+from ..mergeable import plain_call
+from ..moving import type_of
+from .join import touched
+from .names import owner, set_args
+from .star import Star
+
+_ABOVE = ("expressions", "group", "having", "qualify", "order")
+"""The clauses that see the joined rows."""
+_UNCERTAIN = (exp.Query, exp.Lambda, exp.Comprehension, exp.Columns, exp.Star)
+_MERGEABLE = (exp.Sum, exp.Count, exp.Min, exp.Max, exp.Avg)
+_ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Neg)
+_HARMLESS = (exp.Column, exp.Identifier, exp.Literal, exp.Paren, exp.Coalesce, *_ARITHMETIC)
+_FRACTIONS = re.compile(r"FLOAT|DOUBLE|DECIMAL\((?:\d|1[0-8]),\d+\)")
+
+
+@dataclass(frozen=True, slots=True)
+class Gate:
+    """A condition on one dimension, which decides whether an aggregate takes a row. otherwise: what it takes if not."""
+
+    ref: TableRef
+    condition: exp.Expr
+    otherwise: exp.Expr | None
+
+    def around(self, value: exp.Expr) -> exp.Expr:
+        """The value for rows that meet the condition."""
+        case = exp.Case().when(self.condition, value)
+        return case if self.otherwise is None else case.else_(self.otherwise)
+
+
+@dataclass(frozen=True, slots=True)
+class Aggregate:
+    """node: as it stands in the SELECT. call: the same without its gate. refs: the tables whose columns that uses."""
+
+    node: exp.Expr
+    call: exp.Expr
+    refs: set[TableRef]
+    gate: Gate | None
+
+
+@dataclass(frozen=True, slots=True)
+class Uses:
+    """columns: those outside of aggregates, and in their gates; each with its table."""
+
+    columns: list[tuple[exp.Column, TableRef]]
+    aggregates: list[Aggregate]
+    is_grouped: bool
+
+
+def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) -> Uses | None:
+    """What a SELECT uses of its star; None if it needs the rows themselves, or something is not certain."""
+    names = [name for item in select.expressions if (name := _result_name(item))]
+    if set_args(select) - SELECT_PARTS - {"qualify"} or len(set(names)) < len(names):
+        return None
+    columns: list[tuple[exp.Column, TableRef]] = []
+    aggregates: list[Aggregate] = []
+    for clause in select.iter_expressions():
+        for node in _leaves(clause, binder) if clause.arg_key in _ABOVE else ():
+            if not isinstance(node, exp.Column):
+                aggregate = _aggregate(analysis, select, star, node)
+                if aggregate is None:
+                    return None
+                aggregates.append(aggregate)
+                if (gate := aggregate.gate) is not None:
+                    columns += [(column, gate.ref) for column in gate.condition.find_all(exp.Column)]
+            elif not _is_result(analysis, select, node, names):
+                ref = owner(analysis, select, node)
+                if ref is None or (clause.arg_key != "expressions" and _is_also_alias(select, node)):
+                    return None
+                columns.append((node, ref))
+    is_grouped = select.args.get("group") is not None
+    distinct = select.args.get("distinct")
+    if (distinct is not None and distinct.args.get("on")) or not (
+        is_grouped or aggregates or _is_set(select)
+    ):
+        return None
+    return Uses(columns, aggregates, is_grouped)
+
+
+def _leaves(node: exp.Expr, binder: Binder) -> Iterator[exp.Expr]:
+    """The columns and aggregates of an expression, and what is not looked into."""
+    if isinstance(node, (exp.Column, *_UNCERTAIN)) or (
+        is_aggregate(node, binder) and not isinstance(node, exp.Grouping) and not _is_of_window(node)
+    ):
+        yield node
+    elif not isinstance(node, exp.Count) or not isinstance(node.this, exp.Star):
+        for child in node.iter_expressions():
+            yield from _leaves(child, binder)
+
+
+def _is_of_window(call: exp.Expr) -> bool:
+    while call.arg_key == "this" and isinstance(call.parent, (exp.Filter, exp.IgnoreNulls)):
+        call = call.parent
+    return call.arg_key == "this" and isinstance(call.parent, exp.Window)
+
+
+def _result_name(item: exp.Expr) -> str:
+    return item.alias_or_name.lower() if isinstance(item, (exp.Alias, exp.Column)) else ""
+
+
+def _is_result(analysis: Analysis, select: exp.Select, column: exp.Column, names: list[str]) -> bool:
+    """Whether a name means a result column: it does if no table has it, and alone in the ORDER BY."""
+    if column.table or column.name.lower() not in names:
+        return False
+    order = select.args.get("order")
+    if order is not None and any(item.this is column for item in order.expressions):
+        return True
+    return not any(has_column(ref, column.name) for ref in analysis.refs_of(select))
+
+
+def _is_also_alias(select: exp.Select, column: exp.Column) -> bool:
+    """Whether a result column has the name of this column of a table, and is something else."""
+    return not column.table and any(
+        isinstance(item, exp.Alias) and item.alias.lower() == column.name.lower() and item.this != column
+        for item in select.expressions
+    )
+
+
+def _is_set(select: exp.Select) -> bool:
+    """Whether it makes no difference how often a SELECT without aggregates has a row."""
+    if select.find(exp.Window) is not None:
+        return False
+    whole: exp.Expr = select
+    while isinstance(whole.parent, exp.SetOperation):
+        whole = whole.parent
+    # All of them, since sqlglot does not know that INTERSECT binds more tightly than the others.
+    is_operand = whole is not select and all(
+        one.args.get("distinct") for one in whole.find_all(exp.SetOperation)
+    )
+    return select.args.get("distinct") is not None or (
+        is_operand and not set_args(select) & {"limit", "offset"}
+    )
+
+
+def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Expr) -> Aggregate | None:
+    call = plain_call(node)
+    if not isinstance(call, _MERGEABLE) or set_args(call) - {"this", "big_int"} or node.find(exp.IgnoreNulls):
+        return None
+    argument, condition, otherwise = call.this, None, None
+    if isinstance(node, exp.Filter):
+        condition = node.expression.this
+    elif isinstance(argument, exp.Case) and argument.this is None and len(argument.args["ifs"]) == 1:
+        (when,), otherwise = argument.args["ifs"], argument.args.get("default")
+        argument, condition = when.args["true"], when.this
+        is_zero = isinstance(call, exp.Sum) and otherwise == exp.Literal.number(0)
+        if otherwise is not None and not isinstance(otherwise, exp.Null) and not is_zero:
+            return None
+    refs = touched(analysis, select, argument)
+    if refs is None or not _is_harmless(analysis, select, argument):
+        return None
+    plain = call.copy()
+    plain.set("this", argument.copy())
+    if condition is None:
+        return Aggregate(node, plain, refs, None)
+    deciding = touched(analysis, select, condition) or set()
+    if len(deciding) != 1 or star.facts in deciding or condition.find(exp.Star, exp.Columns):
+        return None
+    return Aggregate(node, plain, refs, Gate(deciding.pop(), condition, otherwise))
+
+
+def _is_harmless(analysis: Analysis, select: exp.Select, argument: exp.Expr) -> bool:
+    """Whether an argument can be computed for rows that the SELECT leaves out, too: whole numbers overflow too easily."""
+    if isinstance(argument, exp.Star):
+        return not set_args(argument)
+    if not all(isinstance(node, _HARMLESS) for node in argument.walk()):
+        return False
+
+    def has_fraction(node: exp.Expr) -> bool:
+        owners = ((owner(analysis, select, column), column.name) for column in node.find_all(exp.Column))
+        return any(ref is not None and _FRACTIONS.fullmatch(type_of(ref, name)) for ref, name in owners)
+
+    return all(map(has_fraction, argument.find_all(*_ARITHMETIC)))

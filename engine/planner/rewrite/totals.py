@@ -1,0 +1,133 @@
+"""Subqueries that each make one row of totals of the same tables are answered in one pass over them.
+
+`(SELECT count(*) FROM t WHERE c), (SELECT avg(x) FROM t WHERE c)` reads `t` twice. So does a row of such subqueries
+that differ in the hour of a clock that they join: each of their aggregates gets its own conditions as a FILTER.
+Measured on the snowflake schema of `tests/bench`: `price_bands` and `hours` take 0.4 of the time. With different
+conditions on a sharded table one pass was slower, 1.3, since scans filter more quickly than aggregates do.
+Promises: only subqueries are fused that depend on nothing outside, and no argument is computed for more rows than
+before.
+"""
+
+from __future__ import annotations
+
+from sqlglot import exp
+
+from ...lazy import dataclass
+from ..aggregate import is_aggregate
+from ..analysis import Analysis, TableRef
+from ..binder import Binder
+from ..parsing import DIALECT
+from .join import are_inner, conditions_of, tables_of, touched
+from .merging import select_of
+from .names import add_common_tables, fresh_name, set_args, takes_common_tables
+
+_UNDERSTOOD = frozenset({"expressions", "from_", "joins", "where"})
+_FILTERED = (exp.Count, exp.Sum, exp.Min, exp.Max, exp.Avg)
+
+
+@dataclass(frozen=True, slots=True)
+class _Totals:
+    """A SELECT of aggregates without groups. conditions: by their texts, each with the tables that it compares."""
+
+    select: exp.Select
+    refs: list[TableRef]
+    conditions: dict[str, tuple[exp.Expr, set[TableRef]]]
+
+
+def fuse_totals(analysis: Analysis, binder: Binder) -> bool:
+    """Make one common table expression of each set of them, in place. Returns whether anything was changed."""
+    root = analysis.root
+    if not takes_common_tables(root):
+        return False
+    alike: dict[tuple[str, ...], list[_Totals]] = {}
+    for select in root.find_all(exp.Select):
+        if (totals := _totals(analysis, select, binder)) is not None:
+            alike.setdefault(tuple(ref.node.sql(dialect=DIALECT) for ref in totals.refs), []).append(totals)
+    fused: list[exp.CTE] = []
+    for same_tables in alike.values():
+        for together in _passes(same_tables):
+            name = fresh_name(root, f"totals_{len(fused) + 1}")
+            if len(together) > 1 and (select := _fused(together, name, binder)) is not None:
+                alias = exp.TableAlias(this=exp.to_identifier(name))
+                fused.append(exp.CTE(this=select, alias=alias, materialized=True))
+    if fused:
+        add_common_tables(root, fused)
+    return bool(fused)
+
+
+def _totals(analysis: Analysis, select: exp.Select, binder: Binder) -> _Totals | None:
+    if not isinstance(select.parent, exp.Subquery) or set_args(select) - _UNDERSTOOD:
+        return None
+    refs = tables_of(analysis, select)
+    if (
+        not refs
+        or all(ref.table.is_reference for ref in refs)
+        or not are_inner(select.args.get("joins") or [])
+    ):
+        return None
+    for item in select.expressions:
+        call = item.unalias()
+        if (
+            not is_aggregate(call, binder)
+            or touched(analysis, select, call) is None
+            or call.find(exp.Columns)
+        ):
+            return None
+    conditions: dict[str, tuple[exp.Expr, set[TableRef]]] = {}
+    for condition in conditions_of(select):
+        compared = touched(analysis, select, condition)
+        if compared is None:
+            return None
+        conditions[condition.sql(dialect=DIALECT)] = condition, compared
+    return _Totals(select, refs, conditions)
+
+
+def _passes(same_tables: list[_Totals]) -> list[list[_Totals]]:
+    """Those that one pass answers: all, if they differ in one reference table only; else those of the same
+    conditions."""
+    common = _common(same_tables)
+    differing = {
+        (ref.name, ref.table.is_reference)
+        for totals in same_tables
+        for text, (_, refs) in totals.conditions.items()
+        if text not in common
+        for ref in refs
+    }
+    calls = [item.unalias() for totals in same_tables for item in totals.select.expressions]
+    if [is_reference for _, is_reference in differing] == [True] and all(map(_takes_filter, calls)):
+        return [same_tables]
+    equal: dict[frozenset[str], list[_Totals]] = {}
+    for totals in same_tables:
+        equal.setdefault(frozenset(totals.conditions), []).append(totals)
+    return list(equal.values())
+
+
+def _common(together: list[_Totals]) -> set[str]:
+    return set.intersection(*(set(totals.conditions) for totals in together))
+
+
+def _takes_filter(call: exp.Expr) -> bool:
+    is_plain = isinstance(call, _FILTERED) and not set_args(call) - {"this", "big_int"}
+    return is_plain and isinstance(call.this, (exp.Column, exp.Star))
+
+
+def _fused(together: list[_Totals], name: str, binder: Binder) -> exp.Select | None:
+    """The one SELECT, which these read under `name` from now on; None, and nothing is changed, if one does not bind."""
+    described = [binder.describe(totals.select.sql(dialect=DIALECT)) or () for totals in together]
+    if any(len(told) != len(one.select.expressions) for told, one in zip(described, together, strict=True)):
+        return None
+    first, common = together[0], _common(together)
+    own = [[one for text, (one, _) in totals.conditions.items() if text not in common] for totals in together]
+    conditions = [condition for text, (condition, _) in first.conditions.items() if text in common]
+    if all(own):
+        conditions.append(exp.or_(*(exp.and_(*some) for some in own)))
+    listed: list[exp.Expr] = []
+    for totals, some, columns in zip(together, own, described, strict=True):
+        read: list[exp.Expr] = []
+        for item, column in zip(totals.select.expressions, columns, strict=True):
+            call, called = item.unalias().copy(), f"{name}_{len(listed) + 1}"
+            filtered = exp.Filter(this=call, expression=exp.Where(this=exp.and_(*some))) if some else call
+            listed.append(exp.alias_(filtered, called))
+            read.append(exp.alias_(exp.column(called), column.name, quoted=True))
+        totals.select.replace(exp.select(*read).from_(name))
+    return select_of(first.refs, listed, conditions)
