@@ -39,6 +39,11 @@ class TableRef:
     start: int
     end: int
     has_alias: bool
+    column_names: frozenset[str] = field(init=False)
+    """Those of its table, in lower case."""
+
+    def __post_init__(self) -> None:
+        self.column_names = frozenset(column.name.lower() for column in self.table.columns)
 
 
 @dataclass(slots=True, eq=False)
@@ -54,8 +59,7 @@ class Analysis:
     def uses_row_numbers(self) -> bool:
         """Whether it names the pseudo-column `rowid`, which on a shard numbers the rows of that shard alone."""
         return any(
-            column.name.lower() == "rowid"
-            and not any(known.name.lower() == "rowid" for ref in self.refs for known in ref.table.columns)
+            column.name.lower() == "rowid" and not any("rowid" in ref.column_names for ref in self.refs)
             for column in self.root.find_all(exp.Column)
         )
 
@@ -230,5 +234,5 @@ def resolve(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef
     if source_count(scope) != len(refs):
         return None
     name = column.name.lower()
-    owners = [ref for ref in refs if any(known.name.lower() == name for known in ref.table.columns)]
+    owners = [ref for ref in refs if name in ref.column_names]
     return owners[0] if len(owners) == 1 else None

@@ -168,7 +168,6 @@ def constant_of(node: exp.Expr | None) -> Constant | None:
 
 def comparison_of(condition: exp.Expr) -> tuple[exp.Column, Comparison] | None:
     """The column and the comparison that a condition is, or None if it is of another form."""
-    text = condition.sql(dialect="duckdb")
     if isinstance(condition, (exp.EQ, exp.NullSafeEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)):
         column, other, mirrored = condition.left.unnest(), condition.right, False
         if not isinstance(column, exp.Column):
@@ -181,21 +180,27 @@ def comparison_of(condition: exp.Expr) -> tuple[exp.Column, Comparison] | None:
             operator = Operator.IN if isinstance(condition, exp.EQ) else Operator.IS_NOT_DISTINCT
         elif mirrored:
             operator = _MIRRORED[operator]
-        return column, Comparison(column.name, operator, (constant,), text)
+        return _comparison(column, operator, (constant,), condition)
     if isinstance(condition, exp.In) and isinstance(condition.this, exp.Column):
         found = _constants(condition.expressions)
         if found and not condition.args.get("query") and not condition.args.get("unnest"):
-            return condition.this, Comparison(condition.this.name, Operator.IN, found, text)
+            return _comparison(condition.this, Operator.IN, found, condition)
     if isinstance(condition, exp.Between) and isinstance(condition.this, exp.Column):
         found = _constants([condition.args.get("low"), condition.args.get("high")])
         if found and not condition.args.get("symmetric"):
-            return condition.this, Comparison(condition.this.name, Operator.BETWEEN, found, text)
+            return _comparison(condition.this, Operator.BETWEEN, found, condition)
     is_null = isinstance(condition, exp.Is) and isinstance(condition.expression, exp.Null)
     if is_null and isinstance(condition.this, exp.Column):
-        return condition.this, Comparison(condition.this.name, Operator.IS_NULL, (), text)
+        return _comparison(condition.this, Operator.IS_NULL, (), condition)
     if isinstance(condition, exp.Or):
-        return _one_of_many(condition, text)
+        return _one_of_many(condition)
     return None
+
+
+def _comparison(
+    column: exp.Column, operator: Operator, constants: tuple[Constant, ...], condition: exp.Expr
+) -> tuple[exp.Column, Comparison]:
+    return column, Comparison(column.name, operator, constants, condition.sql(dialect="duckdb"))
 
 
 def _constants(nodes: Sequence[exp.Expr | None]) -> tuple[Constant, ...] | None:
@@ -203,7 +208,7 @@ def _constants(nodes: Sequence[exp.Expr | None]) -> tuple[Constant, ...] | None:
     return tuple(found) if len(found) == len(nodes) else None
 
 
-def _one_of_many(condition: exp.Or, text: str) -> tuple[exp.Column, Comparison] | None:
+def _one_of_many(condition: exp.Or) -> tuple[exp.Column, Comparison] | None:
     """`k = 1 OR k = 2 OR k IN (3, 4)` is `k IN (1, 2, 3, 4)`."""
     parts = [comparison_of(part) for part in condition.flatten()]
     constants: list[Constant] = []
@@ -215,4 +220,4 @@ def _one_of_many(condition: exp.Or, text: str) -> tuple[exp.Column, Comparison] 
         constants += part[1].constants
     if len({column.sql(dialect="duckdb").lower() for column in columns}) != 1:
         return None
-    return columns[0], Comparison(columns[0].name, Operator.IN, tuple(constants), text)
+    return _comparison(columns[0], Operator.IN, tuple(constants), condition)

@@ -219,7 +219,7 @@ def _collect_join(analysis: Analysis, scope: exp.Expr, join: exp.Join, condition
 
 def has_column(ref: TableRef, name: str) -> bool:
     """Whether the table of `ref` has a column of this name."""
-    return any(column.name.lower() == name.lower() for column in ref.table.columns)
+    return name.lower() in ref.column_names
 
 
 def refs_before(analysis: Analysis, scope: exp.Expr, join: exp.Join) -> list[TableRef]:

@@ -38,6 +38,8 @@ _COMPUTED = re.compile(r"FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)")
 
 def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
     """Aggregate first where that pays, in place. Returns whether anything was changed."""
+    if sum(not ref.table.is_reference for ref in analysis.refs) < 2:
+        return False
     conditions = collect(analysis, binder.is_collated)
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):

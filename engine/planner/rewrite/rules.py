@@ -43,7 +43,7 @@ class Rewritten:
 
 @dataclass(frozen=True, slots=True)
 class _Rule:
-    """change: edits the tree of an analysis in place and says whether it did. needs: what must be in the tree."""
+    """change: edits the tree of an analysis, and says whether it touched it. needs: what must be in the tree."""
 
     change: Callable[[Analysis, Binder], bool]
     needs: type[exp.Expr]
@@ -98,26 +98,24 @@ def rewrite(
     """
     if not isinstance(analysis.root, exp.Query) or not is_repeatable(analysis.root, binder):
         return None
-    current = analysis
+    current, draft = analysis, None
     reasons: list[str] = []
     for rule in _rules(statistics, moves=moves):
-        changed = _apply(rule, current, catalog, binder)
+        if current.root.find(rule.needs) is None:
+            continue
+        # Parsed again, because a rule that fits edits the tree, and the caller still needs its own.
+        draft = draft or analyse(current.text, catalog)
+        if draft is None or not rule.change(draft, binder):
+            continue
+        changed, draft = _checked(current, draft, catalog, binder), None
         if changed is not None:
             current = changed
             reasons.append(rule.reason)
     return Rewritten(current, "; ".join(reasons)) if reasons else None
 
 
-def _apply(rule: _Rule, analysis: Analysis, catalog: Catalog, binder: Binder) -> Analysis | None:
-    """The statement after one rule; None if the rule does not fit or its result is not certain to mean the same."""
-    if analysis.root.find(rule.needs) is None:
-        return None
-    # Parsed again, because the rule edits the tree, and the caller still needs its own.
-    draft = analyse(analysis.text, catalog)
-    if draft is None:
-        return None
-    if not rule.change(draft, binder):
-        return None
+def _checked(analysis: Analysis, draft: Analysis, catalog: Catalog, binder: Binder) -> Analysis | None:
+    """The statement that a rule has made of `analysis`; None if it is not certain to mean the same."""
     unchanged = analysis.root.sql(dialect=DIALECT)
     if not binder.same_meaning(analysis.text, unchanged):
         return None

@@ -24,6 +24,8 @@ _PLAIN = frozenset({"expressions", "from_", "joins", "where", "distinct"})
 
 def self_joins_as_groups(analysis: Analysis, binder: Binder) -> bool:
     """Turn what can be turned, in place. Returns whether anything was."""
+    if any(binder.functions()[name].kind == "macro" for name in ("min", "max")):
+        return False
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         join = join_of(analysis, select) if _only_joins(select, binder) else None

@@ -56,9 +56,11 @@ def share_joins(analysis: Analysis, binder: Binder) -> bool:
 
 def _equal_blocks(analysis: Analysis) -> dict[_Key, list[_Block]]:
     """The blocks of a statement, those of the same join together."""
+    selects = list(analysis.root.find_all(exp.Select))
+    tables = [frozenset(ref.table.key for ref in analysis.refs_of(select)) for select in selects]
     found: dict[_Key, list[_Block]] = {}
-    for select in analysis.root.find_all(exp.Select):
-        block = _block(analysis, select)
+    for select, own in zip(selects, tables, strict=True):
+        block = _block(analysis, select) if tables.count(own) > 1 else None
         if block is not None:
             found.setdefault(_key(block), []).append(block)
     return found

@@ -161,7 +161,7 @@ def _sampled_groups(facts: TableRef, columns: Sequence[exp.Column], binder: Bind
 
 def _grouped(columns: Sequence[exp.Column]) -> exp.Expr:
     return exp.alias_(
-        exp.Anonymous(this="hash", expressions=[column.copy() for column in columns]), "grouped"
+        exp.Anonymous(this="system.main.hash", expressions=[column.copy() for column in columns]), "grouped"
     )
 
 

@@ -59,14 +59,19 @@ def aggregate_facts_first(analysis: Analysis, binder: Binder, statistics: Statis
 
 
 def _joined_late(star: Star, uses: Uses) -> list[Dimension]:
-    """The dimensions that give texts, or decide which rows an aggregate takes.
+    """The dimensions that give texts, or decide which rows an aggregate takes; none if one of these is needed early.
 
-    One that gives numbers only, such as the year, makes fewer groups than its key does, and they are as quick to hash.
+    One that is filtered is: it drops rows before they are aggregated. One that gives numbers only, such as the year,
+    stays early by choice: it makes fewer groups than its key, and conditions of a query around still reach it.
     """
-    wanted = {ref for column, ref in uses.columns if type_of(ref, column.name) == "VARCHAR"}
+    wanted = {
+        ref for column, ref in uses.columns if type_of(ref, column.name) == "VARCHAR" or not uses.aggregates
+    }
     wanted |= {aggregate.gate.ref for aggregate in uses.aggregates if aggregate.gate is not None}
     needed = {ref for aggregate in uses.aggregates for ref in aggregate.refs}
-    return [dimension for dimension in star.dimensions if dimension.ref in wanted - needed]
+    late = [one for one in star.dimensions if one.ref in wanted - needed and not one.filters]
+    is_short = uses.aggregates and any(one.ref in wanted and one not in late for one in star.dimensions)
+    return [] if is_short else late
 
 
 def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
@@ -82,7 +87,7 @@ def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
 
 
 def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, statistics: Statistics) -> bool:
-    # Of a foreign key's values only those count that the dimension's conditions leave.
+    # A foreign key has no more values than its dimension has keys.
     foreign = {dimension.foreign_key.name.lower() for dimension in late}
     own = [column for column in keys[star.facts] if column.name.lower() not in foreign]
     by = {**keys, star.facts: own, **{dimension.ref: [dimension.key] for dimension in late}}
@@ -144,10 +149,6 @@ class _Parts:
         """Its query: all of the star but the dimensions that are joined late."""
         early = [dimension for dimension in star.dimensions if dimension not in late]
         conditions = [*star.filters, *(one for dimension in early for one in dimension.conditions())]
-        for dimension in late:
-            if dimension.filters:  # Else rows are aggregated that have no part in the answer.
-                wanted = select_of([dimension.ref], [dimension.key], dimension.filters)
-                conditions.append(exp.In(this=dimension.foreign_key.copy(), query=exp.Subquery(this=wanted)))
         listed = enumerate([*self._keys.values(), *self._parts])
         named = [exp.alias_(one, self._column(number).name) for number, one in listed]
         select = select_of([star.facts, *(dimension.ref for dimension in early)], named, conditions)
@@ -171,10 +172,9 @@ class _Parts:
 
 def _join(select: exp.Select, star: Star, late: Sequence[Dimension], parts: _Parts) -> None:
     """Let a SELECT join the derived table with the dimensions that are left."""
-    conditions: list[exp.Expr] = []
-    for dimension in late:
-        foreign_key = parts.key(star.facts, dimension.foreign_key)
-        conditions += [exp.EQ(this=foreign_key, expression=dimension.key.copy()), *dimension.filters]
+    conditions = [
+        exp.EQ(this=parts.key(star.facts, one.foreign_key), expression=one.key.copy()) for one in late
+    ]
     select.set("joins", [exp.Join(this=dimension.ref.node.copy()) for dimension in late])
     select.set("from_", exp.From(this=parts.derived(star, late)))
     select.set("where", exp.Where(this=exp.and_(*conditions)))

@@ -118,13 +118,14 @@ def _result_name(item: exp.Expr) -> str:
 
 
 def _is_result(analysis: Analysis, select: exp.Select, column: exp.Column, names: list[str]) -> bool:
-    """Whether a name means a result column: it does if no table has it, and alone in the ORDER BY."""
+    """Whether a name means a result column: alone in the ORDER BY, or if no table or column of one is called so."""
     if column.table or column.name.lower() not in names:
         return False
     order = select.args.get("order")
     if order is not None and any(item.this is column for item in order.expressions):
         return True
-    return not any(has_column(ref, column.name) for ref in analysis.refs_of(select))
+    name, refs = column.name.lower(), analysis.refs_of(select)
+    return not any(has_column(ref, name) or ref.name.lower() == name for ref in refs)
 
 
 def _is_also_alias(select: exp.Select, column: exp.Column) -> bool:
@@ -178,7 +179,7 @@ def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Exp
 
 
 def _is_harmless(analysis: Analysis, select: exp.Select, argument: exp.Expr) -> bool:
-    """Whether an argument can be computed for rows that the SELECT leaves out, too: whole numbers overflow too easily."""
+    """Whether an argument can be computed for rows without a partner, too: whole numbers overflow too easily."""
     if isinstance(argument, exp.Star):
         return not set_args(argument)
     if not all(isinstance(node, _HARMLESS) for node in argument.walk()):

@@ -55,3 +55,24 @@ def test_summarize_and_table_read_a_whole_table(
     session.execute(f"EXPLAIN {merged}").close()  # DuckDB takes the text.
     found = session.execute(sql).fetchall()
     assert [(row[0], row[10]) if len(row) == 12 else row for row in found] == rows
+
+
+@pytest.mark.parametrize(
+    ("sql", "listed"),
+    [
+        ("SELECT * FROM (SELECT a FROM wide)", '"a"'),
+        ("SELECT s.* FROM (SELECT a FROM wide) s", "*"),
+        ("SELECT a FROM (SELECT * FROM wide)", "*"),
+        ("SELECT a FROM (FROM wide)", "*"),
+        ("SELECT * FROM (wide JOIN (SELECT 1 AS a) USING (a))", "*"),
+        ("SELECT * FROM (TABLE wide)", "*"),
+    ],
+)
+def test_a_star_asks_for_all_columns_of_the_tables_beside_it_only(sql: str, listed: str) -> None:
+    with Database.open(shards=2) as database, database.session() as session:
+        session.execute("CREATE TABLE wide SHARD BY HASH (b) AS SELECT 1 AS a, 2 AS b, 3 AS c")
+        plan = session.plan(sql)
+        assert all(one.pieces[0] == f"SELECT {listed} FROM " for one in plan.fragments())
+        assert session.execute(sql).fetchall()[0] == (
+            (1, 2, 3) if sql.startswith("SELECT * FROM (") and listed == "*" else (1,)
+        )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.planner.split import MOST_GROUPS
+from duckraft.engine.planner.split import MOST_GROUPS, MOST_REPEATED_ROWS
 from duckraft.engine.planner.tier import Tier
 
 
@@ -146,3 +146,15 @@ def test_group_by_all_does_not_group_by_constants(query, expected) -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(3)")
         assert session.execute(query).fetchall() == expected
+
+
+@pytest.mark.parametrize(("days", "tier"), [(10, Tier.SPLIT), (MOST_REPEATED_ROWS, Tier.GATHER)])
+def test_a_large_reference_table_is_joined_once_and_not_on_each_shard(days: int, tier: Tier) -> None:
+    with Database.open(shards=4) as database, database.session() as session:
+        session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(20)")
+        session.execute(f"CREATE TABLE days REFERENCE AS SELECT range AS day FROM range({days})")
+        query = "SELECT count(*) FROM t JOIN days ON day = k % 10"
+        assert session.plan(query).tier is tier
+        assert session.execute(query).fetchall() == [(20,)]
+        session.execute("SET duckraft_binding = streamed")
+        assert session.plan(query).tier is Tier.SPLIT

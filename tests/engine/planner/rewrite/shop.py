@@ -1,0 +1,70 @@
+"""A small star in a sharded database and in one plain DuckDB: with NULLs, keys that dimensions lack or have twice."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+import duckdb
+
+from duckraft.engine.database import Database
+from duckraft.engine.session import Session
+from duckraft.engine.shards.binding import attached_sql
+
+_TABLES = {
+    "sales": (
+        "SHARD BY HASH (sale)",
+        "SELECT range::INTEGER AS sale, nullif(range % 13, 12)::INTEGER AS item, (range // 200)::INTEGER AS day,"
+        " nullif(range % 3, 2)::SMALLINT AS shop, nullif(range % 7, 3)::INTEGER AS pieces,"
+        " (nullif(range % 11, 5) / 4)::DECIMAL(7, 2) AS paid, (range % 3 - 1) * 0.0::DOUBLE AS zero FROM range(4000)",
+    ),
+    "items": (
+        "REFERENCE",
+        "SELECT (range % 10)::BIGINT AS item_id, 'kind ' || nullif(range % 4, 3) AS kind, 'item ' || range AS name,"
+        " (range % 5)::INTEGER AS size FROM range(12)",
+    ),
+    "days": (
+        "REFERENCE",
+        "SELECT range::INTEGER AS day_id, (range // 7)::INTEGER AS week, 'day ' || range % 7 AS weekday"
+        " FROM range(-50, 50)",
+    ),
+    "shops": ("REFERENCE", "SELECT range::INTEGER AS shop, 'shop ' || range AS name FROM range(2)"),
+}
+
+
+@dataclass(frozen=True)
+class Shop:
+    session: Session
+    plain: duckdb.DuckDBPyConnection
+
+    def reason(self, sql: str) -> str:
+        """Why the query is planned as it is, after its names, types and rows were found to be DuckDB's."""
+        expected = self.plain.sql(sql)
+        result = self.session.execute(sql)
+        columns = [(column.name, column.type) for column in result.columns]
+        assert columns == list(zip(expected.columns, map(str, expected.types), strict=True))
+        rows, wanted = _rounded(result.fetchall()), _rounded(expected.fetchall())
+        assert rows == wanted if sql.rstrip().endswith("-- sorted") else Counter(rows) == Counter(wanted)
+        plan = self.session.plan(sql)
+        # A plan that fails is replaced by the user's text, which would hide its fault.
+        self.session.context.connections.gateway.execute(attached_sql(plan)).fetchall()
+        return plan.reason
+
+
+@contextmanager
+def shop() -> Iterator[Shop]:
+    with (
+        Database.open(shards=2, threads=1) as database,
+        database.session() as session,
+        duckdb.connect() as plain,
+    ):
+        for name, (layout, rows) in _TABLES.items():
+            session.execute(f"CREATE TABLE {name} {layout} AS {rows}")
+            plain.execute(f"CREATE TABLE {name} AS {rows}")
+        yield Shop(session, plain)
+
+
+def _rounded(rows: list[tuple]) -> list[tuple]:
+    return [tuple(f"{value:.9f}" if isinstance(value, float) else value for value in row) for row in rows]
