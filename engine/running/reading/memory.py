@@ -11,6 +11,7 @@ Leaves to others: how much DuckDB expects to keep (`appetite.py`).
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING
@@ -43,6 +44,19 @@ _TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE datab
 _FUNNEL = "WITH shards AS MATERIALIZED (FROM {rows}) SELECT shards.* FROM shards, (SELECT system.main.unnest([true]))"
 """The rows of such a CTE stream. DuckDB pushes them straight into what reads them, branch by branch, unless there is an
 operator for which it cannot: then they pass a bounded buffer. A cross product is one, and lets conditions through."""
+
+
+_limits: weakref.WeakKeyDictionary[duck.Connection, tuple[int, int | None]] = weakref.WeakKeyDictionary()
+"""By the instance of DuckDB, the version of its settings and `memory_limit` by these. Asking takes a millisecond."""
+
+
+def limit_bytes(connections: SessionConnections) -> int | None:
+    """The `memory_limit` of a session's database; None if it has none. Raises errors.Error."""
+    version, known = connections.settings_version(), _limits.get(connections.instance)
+    if known is None or known[0] != version:
+        with closing(connections.instance.cursor()) as connection:
+            known = _limits[connections.instance] = version, duck.rows(connection, _LIMIT)[0][0]
+    return known[1]
 
 
 def run_in_room(
@@ -130,8 +144,6 @@ class _Room:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._limit: tuple[int, int | None] = (-1, None)
-        """The version of the settings, and `memory_limit` by these; None if there is none."""
         self._fitting: set[tuple[str, int, int]] = set()
         """Shapes that were found to keep little, with the limit and the magnitude of what they read."""
 
@@ -143,7 +155,7 @@ class _Room:
         read: about how many bytes it reads. is_final: it cannot be run again if this was wrong, so DuckDB's guess at
         the number of groups counts, which is mostly far too high.
         """
-        limit = self._limit_bytes()
+        limit = limit_bytes(connections)
         if limit is None or read * _FITTING < limit:
             return False
         key = ((fingerprint(sql) or (sql,))[0], limit, read.bit_length())
@@ -165,13 +177,6 @@ class _Room:
             self._fitting.clear()
         self._fitting.add(key)
         return False
-
-    def _limit_bytes(self) -> int | None:
-        version = self._gateway.settings_version
-        if self._limit[0] != version:
-            with self._gateway.asking(about_rows=False) as connection:
-                self._limit = version, duck.rows(connection, _LIMIT)[0][0]
-        return self._limit[1]
 
 
 class _Funnels:
