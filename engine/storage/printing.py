@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Sequence
-from functools import cache
+from functools import cache, cached_property
 from typing import TYPE_CHECKING
 
-import duckdb
+import _duckdb
 
 from ..forking import stays_here
 from ..types import quote_string
@@ -26,7 +26,7 @@ _ZONE = re.compile(r"timestamp\[\w+, tz=([^\]]+)\]")
 def _instance() -> duck.Connection:
     """A small DuckDB for all printers: to open one takes longer than to print a screen."""
     connection = duck.guarded(
-        lambda: duckdb.connect(":memory:", config={"threads": 1, "arrow_large_buffer_size": True})
+        lambda: _duckdb.connect(":memory:", config={"threads": 1, "arrow_large_buffer_size": True})
     )
     stays_here(connection)
     return connection
@@ -50,24 +50,34 @@ class Printer:
     """
 
     def __init__(self, expressions: Sequence[str]) -> None:
-        self._connection = _instance().cursor()
-        self._columns = ", ".join(text.format(f'"{number}"') for number, text in enumerate(expressions))
+        self.expressions = expressions
         self._time_zone = ""
 
-    def printed(self, rows: pa.RecordBatch) -> list[pa.Array]:
-        """Each column as an array of large strings, null where it is NULL. Raises errors.Error."""
+    @cached_property
+    def _connection(self) -> duck.Connection:
+        return _instance().cursor()
+
+    def printed(self, rows: pa.RecordBatch, only: Sequence[int] | None = None) -> list[pa.Array]:
+        """Each column as an array of large strings, null where it is NULL. Raises errors.Error.
+
+        only: the places of the columns that are wanted, if not all are.
+        """
         import pyarrow as pa
 
+        places = range(rows.num_columns) if only is None else only
+        if not places:
+            return []
         zone = _ZONE.search(str(rows.schema.types))
         if zone is not None and zone[1] != self._time_zone:
             duck.execute(self._connection, f"SET TimeZone = {quote_string(zone[1])}")
             self._time_zone = zone[1]
         # Columns of a result may have the same name; those of a table may not.
-        table = pa.Table.from_arrays(rows.columns, names=[str(number) for number in range(rows.num_columns)])
+        table = pa.Table.from_arrays([rows.column(at) for at in places], names=[str(at) for at in places])
+        columns = ", ".join(self.expressions[at].format(f'"{at}"') for at in places)
         texts = duck.guarded(
             lambda: (
-                self._connection.from_arrow(table)
-                .project(self._columns)
+                duck.from_arrow(self._connection, table)
+                .project(columns)
                 .to_arrow_reader(max(rows.num_rows, 1))
                 .read_all()
             )

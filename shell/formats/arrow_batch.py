@@ -117,6 +117,19 @@ class ArrowBatch(Batch):
         """See `Batch`."""
         return [ArrowTexts(column) for column in self._printer.printed(self._rows)]
 
+    def cells(self) -> list[list[str | None]]:
+        """See `Batch`. Python has made texts of integers and strings before DuckDB has read what to do with them."""
+        rows, expressions = self._rows, self._printer.expressions
+        found = {
+            at: [None if value is None else str(value) for value in rows.column(at).to_pylist()]
+            for at, kind in enumerate(rows.schema.types)
+            if expressions[at] == _PRINTED and (pa.types.is_integer(kind) or pa.types.is_string(kind))
+        }
+        others = [at for at in range(rows.num_columns) if at not in found]
+        for at, texts in zip(others, self._printer.printed(rows, others), strict=True):
+            found[at] = texts.to_pylist()
+        return [found[at] for at in range(rows.num_columns)]
+
     def joined(self, columns: Sequence[Texts], between: Sequence[str]) -> str:
         """See `Batch`."""
         arrays = [

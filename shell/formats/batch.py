@@ -63,6 +63,10 @@ class Batch(ABC):
     def texts(self) -> Sequence[Texts]:
         """The columns."""
 
+    def cells(self) -> list[list[str | None]]:
+        """The same, for who looks at each text of a few rows."""
+        return [texts.to_list() for texts in self.texts()]
+
     @abstractmethod
     def joined(self, columns: Sequence[Texts], between: Sequence[str]) -> str:
         """All rows as one text: `between[0]`, a cell of the first column, `between[1]`, and so on. None has NULL."""

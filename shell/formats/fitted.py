@@ -56,7 +56,7 @@ def render(
     """The table, in one piece."""
     top, bottom, count = _ends(batches, screen.max_rows)
     if len(columns) == count == 1:
-        text = top[0].texts()[0].to_list()[0] or ""
+        text = top[0].cells()[0][0] or ""
         if "\n" in text or display_width(text) > screen.width - 4:
             yield "\n".join(map(show_controls, text.split("\n"))) + "\n"
             return
@@ -130,8 +130,8 @@ def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_Shown
     if batches:
         # All at once: to make texts of a few rows costs as much as of many.
         cells = [
-            [text if text is None else show_controls(text) for text in texts.to_list()]
-            for texts in batches[0].followed_by(batches[1:]).texts()
+            [text if text is None else show_controls(text) for text in texts]
+            for texts in batches[0].followed_by(batches[1:]).cells()
         ]
     return [
         _Shown(

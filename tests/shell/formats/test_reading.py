@@ -32,6 +32,7 @@ def test_every_type_is_printed_as_duckdb_prints_it(database: Database, expects_m
                 (batch,) = batches(result)
                 printed = zip(*(column.to_list() for column in batch.texts()), strict=True)
                 assert list(printed) == expected
+                assert list(zip(*batch.cells(), strict=True)) == expected
 
 
 def test_json_is_the_same_from_values_and_from_arrow(database: Database) -> None:
