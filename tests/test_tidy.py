@@ -43,6 +43,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/test_damage.py",
     "tests/engine/test_dbapi_compliance.py",
     "tests/engine/test_failing_sync.py",
+    "tests/engine/test_first_use.py",
     "tests/engine/test_full_disk.py",
     "tests/engine/test_notices.py",
     "tests/engine/test_placements.py",
@@ -196,8 +197,8 @@ def duckdb_outside_storage(file: File) -> Iterator[str]:
 
 def needs_whole_client(file: File) -> Iterator[str]:
     """A connection takes Arrow and makes relations once the package `duckdb` is loaded, as it always is in tests."""
-    is_loaded = file.path.startswith("engine/dbapi/") or "\nimport duckdb\n" in file.text
-    if not is_loaded:
+    has_own_connections = file.path.startswith("engine/dbapi/")  # Theirs have methods of the same names.
+    if not has_own_connections and "\nimport duckdb\n" not in file.text:
         methods = r"register|sql|append|(query_)?appender|from_\w+|to_arrow_\w+"
         yield from file.lines_with(rf"(connection|connections\.gateway|cursor|instance)\.({methods})\(")
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 from ..errors import NotSupportedError
 from ..sql.lexer import significant
 from ..sql.references import Sort, references
-from ..storage import client_types
-from ..storage.client_types import DuckDBPyType
+from ..storage import type_makers
+from ..storage.type_makers import DuckDBPyType
 from ..types import quote_string
 from .appender import Appender
 from .missing import Missing
@@ -36,12 +36,12 @@ class Further(Sources):
     extract_statements = Missing(_NO_STATEMENTS)
     abort, complete = Missing("Take interrupt()."), Missing("Take fetchall().")
 
-    array_type, list_type = staticmethod(client_types.array_type), staticmethod(client_types.list_type)
-    struct_type = row_type = staticmethod(client_types.struct_type)
-    map_type, union_type = staticmethod(client_types.map_type), staticmethod(client_types.union_type)
+    array_type, list_type = staticmethod(type_makers.array_type), staticmethod(type_makers.list_type)
+    struct_type = row_type = staticmethod(type_makers.struct_type)
+    map_type, union_type = staticmethod(type_makers.map_type), staticmethod(type_makers.union_type)
     decimal_type, string_type = (
-        staticmethod(client_types.decimal_type),
-        staticmethod(client_types.string_type),
+        staticmethod(type_makers.decimal_type),
+        staticmethod(type_makers.string_type),
     )
     enum_type = Missing("Take sqltype(\"ENUM ('a', 'b')\").")
 
@@ -91,7 +91,7 @@ class Further(Sources):
     def sqltype(self, type_str: str) -> DuckDBPyType:
         """A type by its name, also one that was made by CREATE TYPE."""
         described = self._self.cursor().execute(f"DESCRIBE SELECT CAST(NULL AS {pieces.checked(type_str)})")
-        return client_types.sqltype(described.fetchall()[0][1])
+        return type_makers.sqltype(described.fetchall()[0][1])
 
     def checkpoint(self) -> Connection:
         """Run CHECKPOINT."""

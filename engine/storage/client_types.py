@@ -6,23 +6,19 @@ Ours takes and gives the same.
 from __future__ import annotations
 
 import duckdb
-from duckdb import (
-    PythonExceptionHandling,
-    Value,
+from duckdb import PythonExceptionHandling, Value, func, sqltypes
+
+from .type_makers import (
+    DuckDBPyType,
     array_type,
     decimal_type,
-    func,
     list_type,
     map_type,
-    sqltypes,
+    sqltype,
     string_type,
     struct_type,
     union_type,
 )
-from duckdb.sqltypes import DuckDBPyType
-
-from . import duck
-from .converting import converter
 
 __all__ = [
     "VALUES",
@@ -45,9 +41,3 @@ VALUES = {
     name: kind for name, kind in vars(duckdb).items() if isinstance(kind, type) and issubclass(kind, Value)
 }
 """`Value` and its subclasses, such as `DecimalValue`, by their names."""
-
-
-def sqltype(type_str: str) -> DuckDBPyType:
-    """A type by its name, such as `DECIMAL(9, 2)[]`. Raises errors.Error."""
-    with converter() as connection:
-        return duck.guarded(lambda: connection.sqltype(type_str))

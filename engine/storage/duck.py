@@ -4,6 +4,8 @@ Promises: every exception of DuckDB leaves here as an `errors.Error` with an SQL
 DuckDB tells it, the position in the statement.
 Only the compiled core of the client is loaded with this module. The package `duckdb` around it takes five times as
 long, and gives connections their relations and their ways to and from Arrow: what needs these goes through this module.
+That relies on what DuckDB does not promise: that the core is `_duckdb`, has its types in `_sqltypes`, and does all else
+without the package (`tests/engine/test_first_use.py`); and on `_bind`, without which the package is loaded sooner.
 Leaves to others: which statement to run where (`running`), files and their names (`directory.py`).
 """
 
@@ -319,7 +321,12 @@ def columns_without_relation(connection: Connection, sql: str) -> tuple[Column, 
     statement = None if "duckdb" in sys.modules else parse(connection, sql)
     if statement is None or statement.type != _duckdb.StatementType.SELECT:
         return None
-    names, types, _, _, is_deferred, _ = guarded(lambda: connection._bind(statement, with_writes=True), sql)
+    try:
+        names, types, _, _, is_deferred, _ = guarded(
+            lambda: connection._bind(statement, with_writes=True), sql
+        )
+    except (AttributeError, TypeError, ValueError):  # This DuckDB has the private method otherwise.
+        return None
     return None if is_deferred else tuple(map(Column, names, map(str, types)))
 
 

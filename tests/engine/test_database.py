@@ -28,7 +28,7 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_a_database_without_tables_imports_no_heavy_module() -> None:
-    heavy = ["sqlglot", "pyarrow", "numpy"]
+    heavy = ["sqlglot", "pyarrow", "numpy", "duckdb"]
     heavy += [f"duckraft.engine.{name}" for name in ("planner.plan", "sharding", "transactions.protocol")]
     done = run(
         "import sys; from duckraft.engine.database import Database; session = Database.open().session()\n"

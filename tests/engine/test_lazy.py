@@ -14,6 +14,7 @@ from typing import Any, ClassVar
 import pytest
 
 from duckraft.engine import lazy
+from duckraft.engine.catalog.model import Catalog
 
 
 def written() -> type:
@@ -129,7 +130,7 @@ def test_all_that_waits_in_the_modules_of_this_run_compiles() -> None:
     modules = [module for name, module in list(sys.modules.items()) if name.startswith("duckraft.")]
     values = [value for module in modules for value in list(vars(module).values())]
     classes = {value for value in values if isinstance(value, type) and "__dataclass_fields__" in vars(value)}
-    assert classes
+    assert Catalog in classes
     for one in classes:
         assert inspect.isfunction(one.__init__)
         assert inspect.isfunction(one.__repr__)

@@ -17,8 +17,8 @@ from ...errors import Error, NotSupportedError
 from ...results.opening import always
 from ...results.result import Result
 from ...session import Session
-from ...storage.client_types import DuckDBPyType, sqltype
 from ...storage.previews import PREVIEW_ROWS, Preview, travelling_type
+from ...storage.type_makers import DuckDBPyType, sqltype
 from ...types import Column, Parameters, Row
 from ..exceptions import InvalidInputException
 from ..fetching import Fetching

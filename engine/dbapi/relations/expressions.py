@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from ...lazy import dataclass
 from ...sql.lexer import Kind, significant
-from ...storage.client_types import DuckDBPyType
+from ...storage.type_makers import DuckDBPyType
 from ...types import quote_identifier
 from ..exceptions import InvalidInputException
 from ..missing import Missing

@@ -16,7 +16,6 @@ from typing import Any
 from ...errors import Error
 from ...sql.lexer import Kind, significant
 from ...storage import duck
-from ...storage.client_types import Value
 from ...storage.converting import converter
 from ...types import Parameters, quote_string
 from ..exceptions import InvalidInputException
@@ -57,7 +56,7 @@ def literal(value: Any) -> str:
             pairs = ", ".join(f"{literal(key)}: {literal(one)}" for key, one in value.items())
             is_struct = value and all(isinstance(key, str) for key in value)
             return f"{{{pairs}}}" if is_struct else f"MAP {{{pairs}}}"
-        case Value():
+        case duck.Value():
             return f"CAST({literal(value.object)} AS {value.type})"
     if type(value).__module__ == "numpy" and hasattr(value, "tolist"):
         is_temporal = value.dtype.kind in "mM"  # Of nanoseconds `tolist` makes numbers.

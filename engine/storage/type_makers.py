@@ -1,0 +1,27 @@
+"""Types as DuckDB's Python client has them, and what makes them. Its compiled core has these: see `duck.py`."""
+
+from __future__ import annotations
+
+from _duckdb import array_type, decimal_type, list_type, map_type, string_type, struct_type, union_type
+from _duckdb._sqltypes import DuckDBPyType
+
+from . import duck
+from .converting import converter
+
+__all__ = [
+    "DuckDBPyType",
+    "array_type",
+    "decimal_type",
+    "list_type",
+    "map_type",
+    "sqltype",
+    "string_type",
+    "struct_type",
+    "union_type",
+]
+
+
+def sqltype(type_str: str) -> DuckDBPyType:
+    """A type by its name, such as `DECIMAL(9, 2)[]`. Raises errors.Error."""
+    with converter() as connection:
+        return duck.guarded(lambda: connection.sqltype(type_str))
