@@ -347,7 +347,7 @@ def _complete(instruction: str) -> int:
 
 
 def main() -> None:
-    """The entry point `duckraft`."""
+    """Do what the command line of this process says, and exit."""
     try:
         _open_closed_streams()
         asked = os.environ.get("_DUCKRAFT_COMPLETE")

@@ -21,6 +21,7 @@ from . import exit_codes
 from .cluster.log_lines import Sentences, log_to_standard_error
 from .cluster.settings import ADDRESS
 from .messages import describe
+from .running import no_garbage_collection
 
 if TYPE_CHECKING:
     from duckraft.proxy.server import Address
@@ -162,8 +163,9 @@ def serve_command(
 
     Standard output says where it listens. SIGTERM and Ctrl-C stop it in order, a second one at once.
     """
-    from duckraft.proxy.limits import Limits
-    from duckraft.proxy.serving import ClientOptions
+    with no_garbage_collection():
+        from duckraft.proxy.limits import Limits
+        from duckraft.proxy.serving import ClientOptions
 
     if not postgres and not lines:
         postgres, lines = ("127.0.0.1:5432",), ("127.0.0.1:5433",)

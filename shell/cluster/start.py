@@ -18,6 +18,7 @@ from duckraft.engine.errors import Error
 
 from .. import exit_codes
 from ..messages import describe
+from ..running import no_garbage_collection
 from .configuration import node_options
 from .log_lines import LogLines, log_to_standard_error
 from .settings import options
@@ -43,9 +44,10 @@ def _start(config: Path | None, **given: Any) -> int:
         print(describe(error), file=sys.stderr)
         return exit_codes.USAGE
     log_to_standard_error(LogLines(chosen.member.name))
-    from duckraft.proxy.node.process import run_node  # Late, since it takes long.
+    with no_garbage_collection():
+        from duckraft.proxy.node.process import run_node  # Late, since it takes long.
 
-    from ..serve import announce
+        from ..serve import announce
 
     try:
         run_node(replace(chosen, group_program=GROUP_PROGRAM), announce)

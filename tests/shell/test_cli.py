@@ -186,6 +186,58 @@ def test_what_only_a_prompt_needs_is_not_loaded(arguments: list[str]) -> None:
     )
 
 
+def test_a_small_query_loads_only_what_it_needs() -> None:
+    """Each of these takes 2 ms or more; `python -X importtime` tells who has loaded one."""
+    unneeded = ["duckdb", "pyarrow", "numpy", "sqlglot", "importlib.metadata", "logging", "hashlib", "socket"]
+    unneeded += ["subprocess", "concurrent.futures", "asyncio", "duckraft.proxy", "duckraft.shell.commands"]
+    parts = (
+        "admin",
+        "backup",
+        "coordination.store",
+        "dbapi",
+        "dialects",
+        "planner.plan",
+        "raft",
+        "replication",
+    )
+    unneeded += [f"duckraft.engine.{name}" for name in parts]
+    program = (
+        "import sys\n"
+        "from duckraft.shell import cli\n"
+        "cli.run(['--format', 'csv', '-c', 'select 1 as n'])\n"
+        f"print([name for name in {unneeded} if name in sys.modules])"
+    )
+    done = subprocess.run([sys.executable, "-c", program], env=environment(), capture_output=True, check=True)
+    assert done.stdout == b"n\n1\n[]\n"
+
+
+@pytest.mark.parametrize(
+    ("sql", "code", "out", "err"),
+    [
+        ("SELECT INTERVAL 1 MONTH AS i", 0, "i\n1 month\n", ""),
+        ("PIVOT (SELECT 1 AS a, DATE 'infinity' AS d) ON a USING max(d)", 0, "1\ninfinity\n", ""),
+        ("SELECT 1, nosuch", 3, "", "<command>:1:11: 42703"),
+    ],
+)
+def test_the_first_query_of_a_process_is_answered_as_all_are(sql: str, code: int, out: str, err: str) -> None:
+    """Its columns are found in another way, and what Arrow needs is not loaded yet."""
+    done = run_process(["--format", "csv", "-c", sql])
+    assert (done.returncode, done.stdout, done.stderr[: len(err)]) == (code, out, err)
+
+
+def test_what_is_to_be_done_at_exit_is_done_before_the_process_ends() -> None:
+    program = (
+        "import atexit, sys\n"
+        "from duckraft.shell import __main__, cli\n"
+        "cli.main = lambda: (atexit.register(print, 'done', end=''), sys.exit(3))\n"
+        "__main__.main()"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", program], env=environment(), capture_output=True, check=False
+    )
+    assert (done.returncode, done.stdout, done.stderr) == (3, b"done", b"")
+
+
 def test_a_reader_that_goes_away_ends_it_quietly() -> None:
     with subprocess.Popen(
         command_line("--format", "csv", "-c", "from range(10_000_000)", "-c", "select 'never'"),
