@@ -9,6 +9,7 @@ Leaves to others: which shards each reference needs (`route.py`).
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import field
 
 from sqlglot import exp
@@ -212,6 +213,21 @@ def conjuncts(condition: exp.Expr | None) -> list[exp.Expr]:
     if isinstance(condition, exp.And):
         return conjuncts(condition.left) + conjuncts(condition.right)
     return [condition]
+
+
+def receivers(root: exp.Expr) -> Iterator[str]:
+    """The names that stand before a function as in `x.f()`, in lower case: columns, whole rows, or schemas."""
+    for dot in root.find_all(exp.Dot):
+        if isinstance(dot.expression, exp.Func):
+            yield from (name.name.lower() for name in dot.this.find_all(exp.Identifier))
+
+
+def is_sorted_behind(select: exp.Expr) -> bool:
+    """Whether an ORDER BY stands behind parentheses around a SELECT. DuckDB takes it for that SELECT's own."""
+    around = select.parent
+    while isinstance(around, exp.Subquery) and around.args.get("order") is None:
+        around = around.parent
+    return isinstance(around, exp.Subquery)
 
 
 def source_count(scope: exp.Expr) -> int:

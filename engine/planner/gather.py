@@ -16,7 +16,7 @@ from sqlglot import exp
 from ..catalog.model import Table
 from ..sql.lexer import Kind, significant
 from ..types import quote_identifier
-from .analysis import REF, Analysis, TableRef
+from .analysis import REF, Analysis, TableRef, receivers
 from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot
 from .tier import Tier
 
@@ -61,6 +61,8 @@ def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
             return None
         if isinstance(node, exp.Anonymous) and str(node.this).upper() == "COLUMNS":
             return None
+    if any(one.alias and isinstance(one.this, exp.Table) for one in root.find_all(exp.Subquery)):
+        return None  # A join in parentheses, whose name may mean its whole row.
     names = {
         lexeme.identifier.lower()
         for lexeme in significant(analysis.text)
@@ -68,6 +70,7 @@ def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
     }
     # The name of a table alone may mean its whole row.
     alone = {column.name.lower() for column in root.find_all(exp.Column) if not column.table}
+    alone.update(receivers(root))
     whole = [ref.table for ref in analysis.refs if ref.name.lower() in alone]
     return frozenset(names).union(column.name.lower() for table in whole for column in table.columns)
 

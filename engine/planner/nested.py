@@ -9,7 +9,7 @@ from __future__ import annotations
 from sqlglot import exp
 
 from ..sql.lexer import Kind, matching_parenthesis, significant
-from .analysis import Analysis, TableRef
+from .analysis import Analysis, TableRef, is_sorted_behind
 from .binder import Binder
 from .gather import Replacement
 from .moving import Moving
@@ -22,7 +22,7 @@ def push_subqueries(query: Query, binder: Binder, moving: Moving | None = None) 
     analysis = query.analysis
     found: list[Replacement] = []
     for select in analysis.root.find_all(exp.Select):
-        if select is analysis.root or not _aggregates(select):
+        if select is analysis.root or not _aggregates(select) or is_sorted_behind(select):
             continue
         refs = _refs_inside(analysis, select)
         span = _span_of(analysis, refs)

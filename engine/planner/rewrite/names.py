@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from ..analysis import REF, Analysis, TableRef, resolve
+from ..analysis import REF, Analysis, TableRef, is_sorted_behind, receivers, resolve
 from ..binder import Binder
 from ..block import function_name
 from ..conditions import has_column
@@ -69,9 +69,25 @@ def is_repeatable(root: exp.Expr, binder: Binder) -> bool:
         if known is None:
             if isinstance(node, exp.Anonymous):
                 return False
-        elif known.kind == "macro" or not known.consistent:
+        elif known.kind == "macro" or not known.consistent or name == "alias":
             return False
     return True
+
+
+def hides_names(root: exp.Expr) -> bool:
+    """Whether a statement has names where the rules do not look for them, or that a rule would change unnoticed.
+
+    Of `x.f()` sqlglot does not know that `x` is a column. An ORDER BY behind a parenthesis belongs to the SELECT in it.
+    A column that is a subquery is called after its text, which a query around it can see.
+    """
+    if any(receivers(root)) or any(is_sorted_behind(select) for select in root.find_all(exp.Select)):
+        return True
+    return any(
+        not isinstance(item, exp.Alias) and item.find(exp.Query) is not None
+        for select in root.find_all(exp.Select)
+        if select.parent_select is not None or select.find_ancestor(exp.CTE) is not None
+        for item in select.expressions
+    )
 
 
 def is_exact(kind: str) -> bool:

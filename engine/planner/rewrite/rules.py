@@ -23,7 +23,7 @@ from ..statistics import Statistics
 from .eager import aggregate_before_joins
 from .equal import share_subqueries
 from .flattening import aggregate_without_subquery
-from .names import is_repeatable
+from .names import hides_names, is_repeatable
 from .reduction import reduce_largest
 from .self_join import self_joins_as_groups
 from .semijoin import exists_as_joins
@@ -96,7 +96,11 @@ def rewrite(
 
     moves: whether rows cost something to move. statistics: of the shards; without them no rule is used that needs them.
     """
-    if not isinstance(analysis.root, exp.Query) or not is_repeatable(analysis.root, binder):
+    if (
+        not isinstance(analysis.root, exp.Query)
+        or not is_repeatable(analysis.root, binder)
+        or hides_names(analysis.root)
+    ):
         return None
     current, draft = analysis, None
     reasons: list[str] = []

@@ -156,7 +156,7 @@ def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Exp
     call = plain_call(node)
     if not isinstance(call, _MERGEABLE) or set_args(call) - {"this", "big_int"} or node.find(exp.IgnoreNulls):
         return None
-    argument, condition, otherwise = call.this, None, None
+    argument, condition, otherwise = call.this or exp.Star(), None, None  # `count()` is `count(*)`.
     if isinstance(node, exp.Filter):
         condition = node.expression.this
     elif isinstance(argument, exp.Case) and argument.this is None and len(argument.args["ifs"]) == 1:

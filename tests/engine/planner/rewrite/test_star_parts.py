@@ -62,6 +62,7 @@ REWRITTEN = {
         "SELECT i.name, s.name AS at, count(*) FROM sales f, items i, shops s WHERE item = item_id AND"
         " f.shop = s.shop GROUP BY i.name, s.name"
     ),
+    "count without a star": f"SELECT kind, count(), count() FILTER (size > 1) {ITEMS} GROUP BY kind",
     "distinct": f"SELECT DISTINCT size, shop {ITEMS}",
     "a set operation": f"SELECT size {ITEMS} INTERSECT SELECT week {DAYS}",
     "in a common table": (
