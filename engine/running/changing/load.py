@@ -28,6 +28,7 @@ from ...storage.arriving import arriving
 from ...storage.rows import CHUNK_BYTES, ROWS_NAME, arrow_rows, compact, parts
 from ...threads import start_thread
 from ...transactions.writer import ShardWriter
+from ..reading.memory import limit_bytes
 from .job import Load, Loaded, no_shard
 from .repeated import repeated_rows
 from .scatter import Piece, deal, scatter
@@ -48,6 +49,8 @@ times as long as joining small ones; and the texts of a column can have no more 
 
 QUEUED_BATCHES = 4
 _POLL_S = 0.05
+_LEAST_BYTES = 1 << 18
+"""Of a batch or a chunk, however short memory is."""
 
 
 def load(connections: SessionConnections, writers: dict[int, ShardWriter], job: Load) -> Loaded:
@@ -56,16 +59,31 @@ def load(connections: SessionConnections, writers: dict[int, ShardWriter], job: 
         return load_staged(connections, writers, job)
     reader = connections.gateway
     failed = threading.Event()
-    lanes = {shard: _Lane(shard, writer, job, failed) for shard, writer in writers.items()}
+    batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(writers))
+    lanes = {shard: _Lane(shard, writer, job, failed, chunk_bytes) for shard, writer in writers.items()}
     with connections.snapshots.one_moment(), ExitStack() as order:
         instance = connections.instance
         give_up_order = (
             (lambda: None) if job.keeps_first else lambda: order.enter_context(duck.unordered(instance))
         )
-        _feed(_batches(reader, job), lanes, failed, give_up_order)
+        _feed(_batches(reader, job, batch_bytes), lanes, failed, give_up_order)
     _check(lanes.values())
     return Loaded(
         sum(lane.count for lane in lanes.values()), [], (), sum(lane.lost for lane in lanes.values())
+    )
+
+
+def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
+    """The bytes of a batch, and of a lane's chunk for the log. limit: `memory_limit`, which counts neither.
+
+    The batches on their way take about a quarter as much as that, and so do the chunks of all lanes.
+    """
+    if limit is None:
+        return BATCH_BYTES, CHUNK_BYTES
+    quarter = limit // 4
+    return (
+        min(BATCH_BYTES, max(_LEAST_BYTES, quarter // (2 * QUEUED_BATCHES))),
+        min(CHUNK_BYTES, max(_LEAST_BYTES, quarter // lanes)),
     )
 
 
@@ -101,21 +119,23 @@ def _feed(
             lane.join()
 
 
-def _batches(reader: duck.Connection, job: Load) -> Generator[tuple[int, pa.RecordBatch], None, None]:
+def _batches(
+    reader: duck.Connection, job: Load, batch_bytes: int
+) -> Generator[tuple[int, pa.RecordBatch], None, None]:
     """(shard, rows) pieces of the query's result, in order."""
     import numpy as np
 
     strategy = job.table.strategy
     if isinstance(strategy, SpreadStrategy):
         dealt = job.dealt
-        for batch in _arrow(reader, job, job.query):
+        for batch in _arrow(reader, job, job.query, batch_bytes):
             yield from _gathered(deal(batch, dealt, strategy.shard_count))
             dealt += batch.num_rows
     elif strategy.shard_count == 1 and not strategy.key:
-        for batch in _arrow(reader, job, job.query):
+        for batch in _arrow(reader, job, job.query, batch_bytes):
             yield 0, batch
     else:
-        for batch in _arrow(reader, job, job.numbered_query()):
+        for batch in _arrow(reader, job, job.numbered_query(), batch_bytes):
             numbers = batch.column(batch.num_columns - 1)
             rows = batch.select(range(batch.num_columns - 1))
             if numbers.null_count:
@@ -130,8 +150,8 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
     return [(shard, piece.gathered()) for shard, piece in pieces]
 
 
-def _arrow(reader: duck.Connection, job: Load, sql: str) -> Iterator[pa.RecordBatch]:
-    """The rows of a query as Arrow batches of about `BATCH_ROWS` or `BATCH_BYTES`, none of them empty."""
+def _arrow(reader: duck.Connection, job: Load, sql: str, batch_bytes: int) -> Iterator[pa.RecordBatch]:
+    """The rows of a query as Arrow batches of about `BATCH_ROWS` or `batch_bytes`, none of them empty."""
     import pyarrow as pa
 
     waiting: list[pa.RecordBatch] = []
@@ -141,7 +161,7 @@ def _arrow(reader: duck.Connection, job: Load, sql: str) -> Iterator[pa.RecordBa
         waiting.append(batch)
         rows += batch.num_rows
         size_bytes += batch.get_total_buffer_size()
-        if rows >= BATCH_ROWS or size_bytes >= BATCH_BYTES:
+        if rows >= BATCH_ROWS or size_bytes >= batch_bytes:
             whole = pa.concat_batches(waiting) if len(waiting) > 1 else batch
             waiting, rows, size_bytes = [], 0, 0
             yield whole
@@ -176,7 +196,9 @@ def _check(lanes: Iterable[_Lane]) -> None:
 class _Lane:
     """The queue and the writer thread of one shard; the thread starts with the first batch."""
 
-    def __init__(self, shard: int, writer: ShardWriter, job: Load, failed: threading.Event) -> None:
+    def __init__(
+        self, shard: int, writer: ShardWriter, job: Load, failed: threading.Event, chunk_bytes: int
+    ) -> None:
         self.count = 0
         self.lost = 0
         """Rows that did not count, because one before them had their key."""
@@ -187,7 +209,7 @@ class _Lane:
         self._job = job
         self._queue: queue.Queue[pa.RecordBatch | None] = queue.Queue(QUEUED_BATCHES)
         self._failed = failed
-        self._chunks = _Chunks(shard, job, writer) if writer.recording else None
+        self._chunks = _Chunks(shard, job, writer, chunk_bytes) if writer.recording else None
         self._keys: list[pa.RecordBatch] = []
         """The unique columns of its rows, where these must be counted."""
         self._thread: threading.Thread | None = None
@@ -253,7 +275,8 @@ class _Chunks:
     meet an earlier one as a row of the table.
     """
 
-    def __init__(self, shard: int, job: Load, writer: ShardWriter) -> None:
+    def __init__(self, shard: int, job: Load, writer: ShardWriter, most_bytes: int) -> None:
+        self._most_bytes = most_bytes
         self._shard = shard
         self._job = job
         # A writer knows its connection, which knows the rows that it reads, which know these chunks: a circle through
@@ -266,7 +289,7 @@ class _Chunks:
         """Take rows that are on their way to the shard."""
         whole = self._job.keeps_first
         for part in [compact(batch)] if whole else parts(compact(batch)):
-            if not whole and self._size + part.nbytes > CHUNK_BYTES:
+            if not whole and self._size + part.nbytes > self._most_bytes:
                 self.finish()
             self._batches.append(part)
             self._size += part.nbytes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from pathlib import Path
 
 import pyarrow as pa
 import pytest
@@ -157,3 +158,23 @@ def test_bytes_beyond_the_reach_of_views_are_refused(
     error = error_of(session, "INSERT INTO t SELECT range, encode(repeat('x', 100)) FROM range(3000)")
     assert (error.sqlstate, '"v"' in error.message) == ("54000", True)
     assert rows(session, "SELECT count(*) FROM t") == [(0,)]
+
+
+def test_rows_wait_for_the_log_in_a_share_of_the_memory_limit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sizes: list[int] = []
+    arrow_rows = load.arrow_rows
+
+    def noting(batches: list[pa.RecordBatch]) -> object:
+        sizes.append(sum(batch.nbytes for batch in batches))
+        return arrow_rows(batches)
+
+    monkeypatch.setattr(load, "arrow_rows", noting)
+    with Database.open(tmp_path, shards=8, threads=1, memory_limit="64MB") as database:
+        session = database.session()
+        session.execute(
+            "CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k, repeat('x', 100) FROM range(200000)"
+        )
+        assert rows(session, "SELECT count(*) FROM t") == [(200_000,)]
+    assert max(sizes) <= 64_000_000 / 4 / 8 < sum(sizes) / 8
