@@ -102,6 +102,8 @@ _AT_FIRST = (
     # So would one that it writes when the program ends without closing the database.
     "PRAGMA disable_checkpoint_on_shutdown",
     "SET GLOBAL checkpoint_on_detach = 'ENABLED'",
+    # Each thread of a load would keep five row groups for each shard before it compresses them.
+    "SET GLOBAL write_buffer_row_group_count = 1",
     # A table's name means a table, never a variable of the code that runs the statement.
     "SET GLOBAL python_enable_replacements = false",
 )
