@@ -99,7 +99,10 @@ def _joined(tables: Sequence[pa.Table]) -> pa.Table:
     import pyarrow as pa
 
     table = pa.concat_tables(tables)
-    return table.combine_chunks() if table.num_rows < _FEW_ROWS * table.column(0).num_chunks else table
+    if table.num_rows < _FEW_ROWS * table.column(0).num_chunks:
+        with suppress(pa.ArrowException):  # Not all dictionaries can be made one.
+            return table.combine_chunks()
+    return table
 
 
 @contextmanager

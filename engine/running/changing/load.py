@@ -41,11 +41,14 @@ BATCH_ROWS = 122_880
 """DuckDB's row group: smaller batches cost more for each row, larger ones only memory."""
 
 BATCH_BYTES = 32 << 20
-"""With so many a batch ends before it has all its rows."""
+"""Wide rows are joined only up to so many."""
+
+_ORDERED_BATCH_BYTES = 1 << 30
+"""The same where the first row of a key wins, which is certain only inside of a batch: see `Load.keeps_first`."""
 
 READ_ROWS = 20_480
-"""How many rows are asked of DuckDB at a time. It has the kernel clear new pages for each large batch, which takes five
-times as long as joining small ones; and the texts of a column can have no more than 2 GB in one."""
+"""How many rows are asked of DuckDB at a time. It has the kernel clear new pages for each large batch, which takes
+longer than joining small ones; and the texts of a column can have no more than 2 GB in one."""
 
 QUEUED_BATCHES = 4
 _POLL_S = 0.05
@@ -152,21 +155,32 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
 
 def _arrow(reader: duck.Connection, job: Load, sql: str, batch_bytes: int) -> Iterator[pa.RecordBatch]:
     """The rows of a query as Arrow batches of about `BATCH_ROWS` or `batch_bytes`, none of them empty."""
-    import pyarrow as pa
-
+    most_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
     waiting: list[pa.RecordBatch] = []
     rows = size_bytes = 0
     parameters = parameters_in(sql, job.parameters)
     for batch in duck.arrow_stream(reader, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True):
+        more_bytes = batch.get_total_buffer_size()
+        if rows and size_bytes + more_bytes > most_bytes:
+            yield _joined(waiting)
+            rows = size_bytes = 0
         waiting.append(batch)
         rows += batch.num_rows
-        size_bytes += batch.get_total_buffer_size()
-        if rows >= BATCH_ROWS or size_bytes >= batch_bytes:
-            whole = pa.concat_batches(waiting) if len(waiting) > 1 else batch
-            waiting, rows, size_bytes = [], 0, 0
-            yield whole
+        size_bytes += more_bytes
+        if rows >= BATCH_ROWS:
+            yield _joined(waiting)
+            rows = size_bytes = 0
     if rows:
-        yield pa.concat_batches(waiting) if len(waiting) > 1 else waiting[0]
+        yield _joined(waiting)
+
+
+def _joined(waiting: list[pa.RecordBatch]) -> pa.RecordBatch:
+    """Some batches as one. They are taken out of the list, so that their memory is free while that is at work."""
+    import pyarrow as pa
+
+    whole = pa.concat_batches(waiting) if len(waiting) > 1 else waiting[0]
+    waiting.clear()
+    return whole
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:

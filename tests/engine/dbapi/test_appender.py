@@ -74,6 +74,14 @@ def test_a_flush_is_part_of_the_transaction_of_the_program(con: Connection, auto
     assert keys(con) == []
 
 
+def test_batches_may_have_dictionaries_that_do_not_fit_into_one(con: Connection) -> None:
+    with con.appender("t") as appender:
+        for numbers in (range(100), range(100, 200)):
+            texts = pa.array(map(str, numbers), pa.dictionary(pa.int8(), pa.string()))
+            appender.append_arrow(pa.table({"k": numbers, "v": texts}))
+    assert con.execute("FROM t ORDER BY k").fetchall() == [(number, str(number)) for number in range(200)]
+
+
 @pytest.mark.parametrize(
     ("rows", "message"),
     [

@@ -124,7 +124,7 @@ def test_macros_of_the_user_do_not_decide_where_rows_go(session: Session, kind: 
 def test_wide_rows_come_in_smaller_batches(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load, "BATCH_ROWS", 100_000)
     monkeypatch.setattr(load, "READ_ROWS", 2048)
-    monkeypatch.setattr(load, "BATCH_BYTES", 3_000_000)
+    monkeypatch.setattr(load, "BATCH_BYTES", 5_000_000)
     session.execute("CREATE TABLE t (k INT, v VARCHAR) REFERENCE")
     counts: list[int] = []
     put = load._Lane.put
@@ -136,6 +136,17 @@ def test_wide_rows_come_in_smaller_batches(session: Session, monkeypatch: pytest
     monkeypatch.setattr(load._Lane, "put", counted)
     session.execute("INSERT INTO t SELECT range, repeat('x', 1000) FROM range(10000)")
     assert counts == [4096, 4096, 1808]
+
+
+def test_the_first_row_of_a_key_wins_among_wide_rows(
+    session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(load, "BATCH_ROWS", 100_000)
+    monkeypatch.setattr(load, "READ_ROWS", 2048)
+    monkeypatch.setattr(load, "BATCH_BYTES", 1000)
+    session.execute("CREATE TABLE t (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)")
+    session.execute("INSERT OR IGNORE INTO t SELECT range % 2048, range FROM range(60000)")
+    assert rows(session, "SELECT count(*), max(v) FROM t") == [(2048, 2047)]
 
 
 def test_batches_that_are_joined_keep_every_value(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
