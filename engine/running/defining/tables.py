@@ -79,7 +79,7 @@ def create_table(
         text, declared = as_duckdb(number_parameters(sql))
         create = parse_create_table(text)
         if create.temporary or gateway.is_elsewhere(create.name):
-            return _create_elsewhere(connections, as_duckdb(sql)[0], create, parameters)
+            return _create_elsewhere(gateway, connections, as_duckdb(sql)[0], create, parameters)
         if create.clause.groups or create.clause.nodes:
             cluster_of(gateway)  # Without one there are none.
         if connections.prefers_reference and create.clause.is_silent:
@@ -353,6 +353,7 @@ def created(count: int | None) -> Result:
 
 
 def _create_elsewhere(
+    gateway: Gateway,
     connections: SessionConnections,
     sql: str,
     create: CreateTable,
@@ -365,6 +366,7 @@ def _create_elsewhere(
             sqlstate="42P16",
             position=create.clause.position,
         )
-    connection = duck.execute(connections.gateway, create.without_storage(sql), parameters)
-    counted = duck.guarded(connection.fetchall) if create.query is not None else []
+    with room_for(gateway, connections, create.query or "", parameters):
+        connection = duck.execute(connections.gateway, create.without_storage(sql), parameters)
+        counted = duck.guarded(connection.fetchall) if create.query is not None else []
     return created(counted[0][0] if counted else None)

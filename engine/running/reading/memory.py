@@ -21,7 +21,7 @@ from ...gateway.connections.reach import reached
 from ...planner.spreading import bytes_read
 from ...results.opening import Opening
 from ...shards.binding import rows_name
-from ...sql.fingerprint import fingerprint
+from ...sql.fingerprint import fingerprint, number_parameters
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 _OUT_OF_MEMORY = "53200"
 _FITTING = 8
 """What is read so many times fits with all that DuckDB keeps beside each row."""
+_UNDERRATED = 5
+"""DuckDB expects a condition to leave a fifth of the rows. It may leave all."""
 _SHAPES = 1024
 _LIMIT = "SELECT TRY(system.main.parse_formatted_bytes(system.main.current_setting('memory_limit')))"
 _TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE database_name = 'temp'"
@@ -44,7 +46,6 @@ _TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE datab
 _FUNNEL = "WITH shards AS MATERIALIZED (FROM {rows}) SELECT shards.* FROM shards, (SELECT system.main.unnest([true]))"
 """The rows of such a CTE stream. DuckDB pushes them straight into what reads them, branch by branch, unless there is an
 operator for which it cannot: then they pass a bounded buffer. A cross product is one, and lets conditions through."""
-
 
 _limits: weakref.WeakKeyDictionary[duck.Connection, tuple[int, int | None]] = weakref.WeakKeyDictionary()
 """By the instance of DuckDB, the version of its settings and `memory_limit` by these. Asking takes a millisecond."""
@@ -92,10 +93,12 @@ def room_for(
     """
     tables = _sharded_tables(gateway, query)
     with closing(_Funnels(connections.gateway, tables)) as funnels:
-        if tables and gateway.shared(_Room).is_short(
-            connections, query, parameters_in(query, parameters), _bytes_in(gateway, tables), is_final=True
-        ):
-            funnels.open()
+        if tables:
+            text, read = number_parameters(query), _bytes_in(gateway, tables)
+            if gateway.shared(_Room).is_short(
+                connections, text, parameters_in(text, parameters), read, is_final=True
+            ):
+                funnels.open()
         yield
 
 
@@ -152,8 +155,8 @@ class _Room:
     ) -> bool:
         """Whether a query over the gateway's views needs funnels, by estimate. Raises errors.Error.
 
-        read: about how many bytes it reads. is_final: it cannot be run again if this was wrong, so DuckDB's guess at
-        the number of groups counts, which is mostly far too high.
+        read: about how many bytes it reads. is_final: it cannot be run again if this was wrong. Then the worst is
+        assumed of conditions, and DuckDB's guess at the number of groups counts, which is mostly far too high.
         """
         limit = limit_bytes(connections)
         if limit is None or read * _FITTING < limit:
@@ -171,7 +174,7 @@ class _Room:
             if error.sqlstate.startswith("57"):  # It was cancelled.
                 raise
             return False  # It is wrong, or names what only the session has.
-        if kept > limit // 2:
+        if kept > limit // (2 * _UNDERRATED if is_final else 2):
             return True
         if len(self._fitting) >= _SHAPES:
             self._fitting.clear()

@@ -42,6 +42,8 @@ def run(
             with Cluster(Path(place), nodes, program) as cluster:
                 primary = cluster.primary()
                 other = next((one for one in cluster.nodes.values() if one is not primary), primary)
+                # A load on a busy machine must not look like a failure.
+                primary.ask("SET CLUSTER failure_timeout = '10s'")
                 with connect_remote(primary.place.url) as database, database.session() as session:
                     began = time.perf_counter()
                     data.load(lambda sql: session.execute(sql).close(), data.schema(), files)

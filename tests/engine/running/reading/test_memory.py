@@ -75,9 +75,11 @@ def test_a_query_that_keeps_more_than_was_expected_runs_again(large: Database) -
 
 def test_a_sort_spills_where_it_cannot_run_again(large: Database, tmp_path: Path) -> None:
     with large.session() as session:
-        assert session.execute(f"COPY (FROM t ORDER BY s) TO '{tmp_path / 't.csv'}'").rowcount == _ROWS
+        copy = f"COPY (FROM t WHERE other::VARCHAR <> ? ORDER BY s) TO '{tmp_path / 't.csv'}'"
+        assert session.execute(copy, ["x"]).rowcount == _ROWS
         ranks = "SELECT row_number() OVER (ORDER BY s) AS r FROM t"
         assert session.execute(f"CREATE TABLE ranks REFERENCE AS {ranks}").rowcount == _ROWS
+        assert session.execute(f"CREATE TEMP TABLE own_ranks AS {ranks}").rowcount == _ROWS
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         assert rows(session, f"SELECT max(r) FROM ({ranks})") == [(_ROWS,)]
         assert session.execute(f"INSERT INTO ranks {ranks}").rowcount == _ROWS
@@ -120,6 +122,14 @@ def test_a_funnel_changes_no_answer(funnelled: Session, query: str) -> None:
         assert result.fetchall() == expected.fetchall()
 
 
+def test_a_temporary_table_outlasts_its_funnels(funnelled: Session) -> None:
+    funnelled.execute("BEGIN")
+    funnelled.execute("CREATE TEMP TABLE own AS FROM shop.t WHERE k < ? ORDER BY k", [10])
+    funnelled.execute("COMMIT")
+    assert rows(funnelled, "SELECT count(*) FROM own JOIN shop.t USING (k)") == [(10,)]
+    assert _funnels(funnelled) == 0
+
+
 def test_a_load_sees_what_its_transaction_has_written(funnelled: Session) -> None:
     funnelled.execute("BEGIN")
     for count in (5000, 10_000):
@@ -130,7 +140,10 @@ def test_a_load_sees_what_its_transaction_has_written(funnelled: Session) -> Non
 
 
 @pytest.mark.parametrize("isolation", [None, "READ COMMITTED", "REPEATABLE READ"])
-@pytest.mark.parametrize("statement", ["{}", "INSERT INTO shop.t (k) {}", "COPY ({}) TO '{folder}/t.csv'"])
+@pytest.mark.parametrize(
+    "statement",
+    ["{}", "CREATE TEMP TABLE own AS {}", "INSERT INTO shop.t (k) {}", "COPY ({}) TO '{folder}/t.csv'"],
+)
 def test_no_funnel_is_left_by_an_error(
     funnelled: Session, tmp_path: Path, statement: str, isolation: str | None
 ) -> None:
