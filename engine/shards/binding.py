@@ -19,7 +19,10 @@ MOST_BRANCHES = 16
 """A fragment of more shards is not written once for each of them, if the gateway's views can stand for most of them.
 
 Measured with 256 shards, two million rows: a join takes a quarter of the time, the top ten a fifth. DuckDB parses,
-plans and starts every branch by itself, and a view is not even parsed."""
+plans and starts every branch by itself, and a view is not even parsed.
+
+The view's own branches remain, some 0.2 ms each at every run. DuckDB has no one scan for them: `read_duckdb` refuses
+files that are attached, and a prepared statement that reads a table is bound and optimised anew each time."""
 
 
 ROWS_PREFIX = "duckraft_rows "

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import duckdb
 import pytest
@@ -78,3 +79,10 @@ def test_a_fragment_of_many_shards_is_written_once(session: Session, where: str,
     sql = attached_sql(session.plan(f"SELECT sum(g) FROM t WHERE {where}"))
     assert sql.count("duckraft_s") == branches
     assert ("memory.main.t" in sql.replace('"', "")) is (branches == 0)
+
+
+def test_a_plan_is_written_out_once_and_a_changed_one_anew(session: Session) -> None:
+    plan = session.plan("SELECT sum(g) FROM t")
+    sql = attached_sql(plan)
+    assert attached_sql(plan) is sql
+    assert attached_sql(replace(plan, merge=(*plan.merge, " LIMIT 1"))) == f"{sql} LIMIT 1"
