@@ -54,10 +54,15 @@ _OPERATOR = re.compile(r"\W+(?:__postfix)?")
 
 @dataclass(frozen=True, slots=True)
 class Reads:
-    """What a query depends on. names: of its tables and views, folded. why_not: if its answer cannot be kept."""
+    """What a query depends on.
+
+    names: of its tables and views, folded. parameters: their names or numbers, folded. why_not: if its answer cannot be
+    kept.
+    """
 
     tables: tuple[Table, ...] = ()
     names: frozenset[str] = frozenset()
+    parameters: frozenset[str] = frozenset()
     why_not: str = ""
 
 
@@ -80,7 +85,7 @@ def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_for
         return Reads(why_not="it nests too deep")
     if not walk.tables:
         return Reads(why_not="it reads no table")
-    return Reads(tuple(walk.tables.values()), frozenset(walk.names))
+    return Reads(tuple(walk.tables.values()), frozenset(walk.names), frozenset(walk.parameters))
 
 
 def _is_steady(function: str) -> bool:
@@ -93,6 +98,7 @@ class _Walk:
     def __init__(self, connection: duck.Connection, catalog: Catalog, has_foreign: bool) -> None:
         self.tables: dict[tuple[str, str], Table] = {}
         self.names: set[str] = set()
+        self.parameters: set[str] = set()
         self._connection = connection
         self._catalog = catalog
         self._has_foreign = has_foreign
@@ -152,6 +158,8 @@ class _Walk:
             raise _UnknownError("it is no plain query")
         if kind in ("FUNCTION", "WINDOW"):
             self._call(part, schema, is_source=False)
+        elif kind == "PARAMETER":
+            self.parameters.add(folded(part["identifier"]))
         elif kind == "COLUMN_REF" and _NO_COLUMN.fullmatch(word := folded(part["column_names"][-1])):
             raise _UnknownError(f"it names {word}")
         elif kind == "TYPE" and _ZONED_TIME.search(part["type_name"]):

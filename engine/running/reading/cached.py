@@ -11,6 +11,7 @@ Leaves to others: whether the client may, and whether this node is far enough fo
 from __future__ import annotations
 
 import re
+import struct
 import weakref
 from collections.abc import Callable, Hashable, Mapping
 from datetime import date, datetime, time, timedelta
@@ -28,6 +29,7 @@ from ...results.opening import Always, WantsArrow
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
 from ...sql.fingerprint import LONGEST_TEXT, lately
+from ...sql.names import folded
 from ...sql.statement import Statement
 from ...storage import duck, settings
 from ...transactions.transaction import State
@@ -37,7 +39,7 @@ from .cacheable import Reads, reads_of
 from .queries import known_shard
 
 _MAY_BE_QUERY = re.compile(r"(?i)\s*(?:select|with|from|table|values|pivot|unpivot|\(|--|/\*)")
-_PLAIN = (type(None), bool, int, float, str, bytes, Decimal, UUID, date, datetime, time, timedelta)
+_PLAIN = (type(None), bool, int, str, bytes, Decimal, UUID, date, datetime, time, timedelta)
 """Types of parameters whose `repr` tells all of a value. Their subclasses need not."""
 _SHAPES = 1024
 
@@ -139,6 +141,8 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
     if definitions is None or changes is None:
         return "definitions or settings are being changed"
     values = _text_of(dict(parameters) if isinstance(parameters, Mapping) else parameters)
+    if not isinstance(parameters, Mapping | list | tuple | None):
+        values = None
     if values is None:
         return "a parameter is of a type that is not compared"
     sql = sql.strip(" \t\r\n").removesuffix(";")
@@ -147,6 +151,9 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
     reads = _reads(context, sql, definitions)
     if reads.why_not:
         return reads.why_not
+    given = parameters if isinstance(parameters, Mapping) else range(1, len(parameters or ()) + 1)
+    if not reads.parameters <= {folded(str(name)) for name in given}:
+        return "a parameter has no value, and may mean a variable"
     if not context.temporaries.isdisjoint(reads.names):
         return "it may read a temporary table"
     return _Asked(f"{_settings(context, changes)}\0{values}\0{sql}", reads, definitions, changes)
@@ -206,6 +213,8 @@ def _settings(context: Context, changes: int) -> str:
 
 def _text_of(value: object) -> str | None:
     """A text that only this value has, with its type; None if there is none."""
+    if type(value) is float:
+        return f"float({struct.pack('d', value).hex()})"  # NaN has a sign, too.
     if type(value) in _PLAIN:
         try:
             return f"{value!r}{value.utcoffset() if isinstance(value, (datetime, time)) else ''}"

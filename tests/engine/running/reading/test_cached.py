@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -209,10 +210,19 @@ def test_parameters_are_told_apart_by_type_and_value(filled: Session) -> None:
         ),
         *(duckdb.Value(1, duckdb.sqltype(kind)) for kind in ("TINYINT", "BIGINT")),
     ]
+    values += [math.nan, -math.nan]
     first = [asked(filled, sql, [value]) for value in values]
     assert not any(is_hit for _, is_hit in first)
     assert [asked(filled, sql, [value]) for value in values] == [(rows, True) for rows, _ in first]
     assert [asked(filled, sql, [bytearray(b"1")])[1] for _ in range(2)] == [False, False]
+
+
+def test_a_parameter_that_a_variable_stands_for_is_not_kept(filled: Session) -> None:
+    sql = "SELECT count(*) FROM t WHERE id < $High"
+    for value in (3, 5):
+        run(filled, f"SET VARIABLE high = {value}")
+        assert asked(filled, sql) == ([(value,)], False)
+    assert [asked(filled, sql, {"High": 7}) for _ in range(2)] == [([(7,)], False), ([(7,)], True)]
 
 
 def test_another_session_that_sets_something_takes_no_answer_away(filled: Session) -> None:
