@@ -10,6 +10,8 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from .asking_groups import ask_groups
+
 if TYPE_CHECKING:
     from .gateway import Gateway
 
@@ -37,7 +39,6 @@ class GroupReplica(NamedTuple):
 def group_replicas(gateway: Gateway) -> list[GroupReplica]:
     """By group and node. Of a node and the one of its name that it replaces, the one that is there."""
     from ..coordination.groups import node_of_member  # Late: few databases have groups.
-    from .asking_groups import ask_groups
 
     names = () if gateway.groups is None else gateway.groups.names()
     replicas = (
