@@ -1,7 +1,7 @@
 """The least `memory_limit` with which a sort, a join, a grouping and a load succeed, beside one DuckDB file.
 
 Each attempt happens in a fresh process, which checks its rows and tells the peak of its resident memory. The limit is
-found by bisection, to a tenth; near it, whether an attempt succeeds is a matter of luck with threads.
+found by bisection, in steps of 15 %; near it, whether an attempt succeeds is a matter of luck with threads.
 As a program it is one attempt: `python -m tests.bench.memory SIDE FOLDER WORK LIMIT_MB THREADS`.
 """
 
@@ -34,7 +34,7 @@ WORKS = {
 _PLAIN, _SHARDED = "DuckDB", "duckraft"
 _COLUMNS = "(id BIGINT, parent BIGINT, note VARCHAR)"
 _ROWS = "SELECT range AS id, (hash(range) % {rows})::BIGINT AS parent, md5(range::VARCHAR) AS note FROM range({rows})"
-_LIMITS_MB = tuple(round(16 * 1.1**step) for step in range(48))
+_LIMITS_MB = tuple(round(16 * 1.15**step) for step in range(31))
 _BATCH_ROWS = 10_000
 _OUT_OF_MEMORY = 3
 """The exit status of an attempt that had too little."""

@@ -96,7 +96,7 @@ def _start() -> Figure:
 def _memory() -> Figure:
     from .. import memory
 
-    one, many = memory.run(3_000_000, _SHARDS, _THREADS, ["sort"])["sort"]
+    one, many = memory.run(3_000_000, 64, _THREADS, ["sort"])["sort"]
     return _of_ratio(one.limit_mb, many.limit_mb, "MB", 0)
 
 
@@ -139,7 +139,9 @@ ROWS = {
     "cluster": Row("TPC-H, scale 1, on three nodes", "tpch --cluster 3", _cluster, 1.0, worst=1.3),
     "load": Row("`COPY` of TPC-H's largest table from Parquet", "load --runs 3", _load, 1.2),
     "start": Row("`duckraft -c 'select 1'`", "start", _start, 0.18, unit="s"),
-    "memory": Row("least `memory_limit` to sort 3 million rows", "memory sort", _memory, 1.5),
+    "memory": Row(
+        "least `memory_limit` to sort 3 million rows of 64 shards", "memory sort --shards 64", _memory, 1.5
+    ),
     "printing": Row(
         "a table that fits the terminal: processor time", "output table --runs 7", _printing, 1.5
     ),
