@@ -17,6 +17,10 @@ from contextlib import contextmanager
 from ..storage.interruption import CancellableLock
 
 
+class _Told(threading.local):
+    count = 0
+
+
 class ShardVersions:
     """How often each shard of the database was changed, and which are being changed now."""
 
@@ -25,7 +29,7 @@ class ShardVersions:
         self._writers: Counter[int] = Counter()
         self._total = 0
         self._of_all = 0
-        self._told = 0
+        self._told = _Told()
         self._lock = threading.Lock()
 
     @property
@@ -45,7 +49,7 @@ class ShardVersions:
         changed = list(numbers)
         with self._lock:
             self._writers.update(changed)
-            self._told += 1
+        self._told.count += 1
         try:
             yield
         finally:
@@ -56,8 +60,8 @@ class ShardVersions:
 
     @property
     def told(self) -> int:
-        """How often somebody has said which shards are changing."""
-        return self._told
+        """How often this thread has said which shards are changing."""
+        return self._told.count
 
     def all_changed(self) -> None:
         """Nobody knows which shards were changed."""

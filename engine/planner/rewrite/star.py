@@ -59,9 +59,10 @@ def star_of(analysis: Analysis, select: exp.Select) -> Star | None:
     join = join_of(analysis, select)
     if join is None or join.optional is not None:
         return None
-    facts, *more = [ref for ref in join.refs if not ref.table.is_reference] or [None]
-    if facts is None or more:
+    sharded = [ref for ref in join.refs if not ref.table.is_reference]
+    if len(sharded) != 1:
         return None
+    (facts,) = sharded
     filters = {ref: [one for one, refs in join.conditions if refs == {ref}] for ref in join.refs}
     dimensions: dict[TableRef, Dimension] = {}
     for condition, refs in join.conditions:

@@ -47,9 +47,9 @@ def fuse_totals(analysis: Analysis, binder: Binder) -> bool:
     for same_tables in alike.values():
         for together in _passes(same_tables):
             name = fresh_name(root, f"totals_{len(fused) + 1}")
-            if len(together) > 1 and (select := _fused(together, name, binder)) is not None:
+            if len(together) > 1 and (single := _fused(together, name, binder)) is not None:
                 alias = exp.TableAlias(this=exp.to_identifier(name))
-                fused.append(exp.CTE(this=select, alias=alias, materialized=True))
+                fused.append(exp.CTE(this=single, alias=alias, materialized=True))
     if fused:
         add_common_tables(root, fused)
     return bool(fused)

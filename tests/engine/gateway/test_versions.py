@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from duckraft.engine.gateway.versions import ShardVersions, WriteLock
@@ -43,6 +45,18 @@ def test_who_holds_the_write_lock_and_says_nothing_has_changed_every_shard() -> 
     with lock, lock:
         pass
     assert versions.changes(7) != before
+
+
+def test_the_commit_of_another_thread_does_not_speak_for_who_holds_the_write_lock() -> None:
+    versions = ShardVersions()
+
+    def commit() -> None:
+        with versions.changing([3]):
+            pass
+
+    with WriteLock(versions), ThreadPoolExecutor(1) as other:
+        other.submit(commit).result()
+    assert versions.changes(7) == 1
 
 
 def test_who_says_which_shards_change_has_changed_no_other() -> None:
