@@ -14,15 +14,17 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
-from ...errors import Error, OperationalError
+from ...errors import Error, OperationalError, ProgrammingError
 from ...gateway.connections.reach import reached
 from ...planner.spreading import bytes_read
 from ...results.opening import Opening
 from ...shards.binding import rows_name
 from ...sql.fingerprint import fingerprint, number_parameters
 from ...sql.parameters import parameters_in
+from ...sql.sequences import draws
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 
@@ -69,11 +71,15 @@ def run_in_room(
     """
     gateway, connections = context.gateway, context.connections
     if plan.fragments() and not plan.reads_more:
-        read = bytes_read(plan, gateway.statistics.recent_bytes)
+        read = bytes_read(plan, partial(_bytes_of, gateway))
     else:
         read = _bytes_in(gateway, _sharded_tables(gateway, sql))
-    # An error ends a snapshot that is held, and a stream that the program has lent can be read once.
-    is_final = connections.snapshots.is_held or bool(context.borrowed)
+    # An error ends a snapshot that is held; neither a stream that was lent nor a sequence gives the same twice.
+    is_final = (
+        connections.snapshots.is_held
+        or bool(context.borrowed)
+        or (bool(gateway.catalog.sequences) and draws(sql))
+    )
     if not gateway.shared(_Room).is_short(connections, sql, parameters, read, is_final=is_final):
         try:
             return run_plan()
@@ -107,7 +113,9 @@ def _run_funnelled(context: Context, sql: str, parameters: Parameters) -> Result
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.connections.watch(connection)
     context.execution.measure = None  # Another text runs than the plan's.
-    funnels = _Funnels(connection, _sharded_tables(context.gateway, sql))
+    # Tables of one shard, too: a funnel is also the shield that a plan gives the scans below a FULL JOIN.
+    catalog = context.gateway.catalog
+    funnels = _Funnels(connection, reached(sql, catalog, catalog.ready_tables()))
     opening = Opening(connection, sql, parameters, wants_arrow=context.wants_arrow)
 
     def give_up() -> None:
@@ -138,8 +146,17 @@ def _sharded_tables(gateway: Gateway, sql: str) -> list[Table]:
 
 
 def _bytes_in(gateway: Gateway, tables: Sequence[Table]) -> int:
-    bytes_of = gateway.statistics.recent_bytes
-    return sum(bytes_of(table, shard) for table in tables for shard in range(table.strategy.shard_count))
+    return sum(
+        _bytes_of(gateway, table, shard) for table in tables for shard in range(table.strategy.shard_count)
+    )
+
+
+def _bytes_of(gateway: Gateway, table: Table, shard: int) -> int:
+    """0 if that cannot be told, as while the table is altered or dropped: no statement fails for an estimate."""
+    try:
+        return gateway.statistics.recent_bytes(table, shard)
+    except ProgrammingError:
+        return 0
 
 
 class _Room:

@@ -10,8 +10,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.dbapi import Connection
-from duckraft.engine.errors import Error
-from duckraft.engine.running.reading import memory
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.running.reading import memory, queries
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows
 
@@ -120,6 +120,27 @@ def test_a_funnel_changes_no_answer(funnelled: Session, query: str) -> None:
         result = funnelled.execute(query)
         assert [column.name for column in result.columns] == [column[0] for column in expected.description]
         assert result.fetchall() == expected.fetchall()
+
+
+@pytest.mark.parametrize("left", ["shop.t", "whole"])
+def test_nothing_is_pushed_into_the_scans_below_a_full_join(funnelled: Session, left: str) -> None:
+    funnelled.execute("CREATE TABLE whole REFERENCE AS FROM shop.t")
+    query = f"SELECT l.k FROM {left} l FULL JOIN shop.t r ON l.k = r.k + 10 ORDER BY l.k NULLS FIRST LIMIT 11"
+    assert rows(funnelled, query) == [(None,)] * 10 + [(0,)]
+
+
+def test_a_query_that_draws_from_a_sequence_does_not_run_again(
+    funnelled: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object) -> None:
+        raise OperationalError("too little", sqlstate="53200")
+
+    funnelled.execute("CREATE SEQUENCE numbers")
+    monkeypatch.setattr(memory._Room, "is_short", lambda *_, **__: False)
+    monkeypatch.setattr(queries, "_run_attached", fail)
+    assert rows(funnelled, "SELECT count(*) FROM shop.t") == [(5000,)]
+    with pytest.raises(OperationalError, match="too little"):
+        funnelled.execute("SELECT nextval('numbers') FROM shop.t")
 
 
 def test_a_temporary_table_outlasts_its_funnels(funnelled: Session) -> None:
