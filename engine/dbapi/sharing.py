@@ -15,12 +15,13 @@ import weakref
 from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 from typing import Any
 
 from ..database import Database
 from ..errors import Error, InterfaceError
+from ..lazy import dataclass
 from ..session import Session
 from .exceptions import ConnectionException
 

@@ -9,11 +9,11 @@ Promises: whatever DuckDB accepts is accepted.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 
 from sqlglot import exp
 
 from ..catalog.model import Table
+from ..lazy import dataclass
 from ..sql.lexer import Kind, significant
 from ..types import quote_identifier
 from .analysis import REF, Analysis, TableRef, receivers

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from sqlglot import exp
 
 from ..catalog.model import Catalog, UniqueKey
+from ..lazy import dataclass
 from ..sql.fingerprint import number_parameters
 from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse

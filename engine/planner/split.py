@@ -12,13 +12,13 @@ statement as the same statement.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import Enum
 from math import ceil
 from typing import Any
 
 from sqlglot import exp
 
+from ..lazy import dataclass
 from ..types import Column, quote_identifier
 from .aggregate import Grouping, counted_in, grouping_of, groups_stay_apart, not_mergeable
 from .analysis import TableRef

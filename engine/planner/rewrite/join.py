@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from sqlglot import exp
 
+from ...lazy import dataclass
 from ..analysis import Analysis, TableRef, conjuncts
 from .names import is_plain_source, owner, sources_of
 

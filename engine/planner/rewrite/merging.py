@@ -6,10 +6,11 @@ Leaves to others: whether that may be done, and pays (`eager.py`).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from sqlglot import exp
 
+from ...lazy import dataclass
 from ..analysis import Analysis, TableRef
 from ..parsing import DIALECT
 from .names import fresh_name, owner

@@ -13,10 +13,9 @@ cost 5 to 40 %. Hence the conditions.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from sqlglot import exp
 
+from ...lazy import dataclass
 from ..analysis import Analysis, TableRef
 from ..binder import Binder
 from ..parsing import DIALECT

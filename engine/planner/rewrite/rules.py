@@ -10,12 +10,12 @@ Leaves to others: when to rewrite at all (`planner.py`); what each rule asks (it
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 
 from sqlglot import exp
 
 from ...catalog.model import Catalog
+from ...lazy import dataclass
 from ..analysis import Analysis, analyse
 from ..binder import Binder
 from ..parsing import DIALECT

@@ -9,10 +9,9 @@ IN and NOT IN, whose NULLs mean something else, stay.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from sqlglot import exp
 
+from ...lazy import dataclass
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, TableRef, conjuncts, resolve
 from ..binder import Binder

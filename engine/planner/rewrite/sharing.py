@@ -10,10 +10,9 @@ order these stand.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from sqlglot import exp
 
+from ...lazy import dataclass
 from ..analysis import Analysis, TableRef
 from ..binder import Binder
 from ..block import SELECT_PARTS

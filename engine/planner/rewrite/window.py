@@ -14,10 +14,10 @@ which is filtered, leaves few of them.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from sqlglot import exp
 
+from ...lazy import dataclass
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, TableRef
 from ..binder import Binder

@@ -13,11 +13,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection, Generator, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
 from ...gateway.cluster import SharedReads
+from ...lazy import dataclass
 from ...planner.balancing import Reader
 from ...shards.binding import attached_text
 from ...storage import duck
