@@ -15,7 +15,7 @@ import time
 from base64 import b64encode
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from http.client import HTTPException
 from typing import Any
@@ -24,7 +24,6 @@ from urllib.parse import unquote_to_bytes, urlsplit
 from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 from ..errors import Error
-from ..lazy import dataclass
 from ..threads import start_thread
 from .builtin import OF_EACH_NODE
 from .outbox import Outbox
