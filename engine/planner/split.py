@@ -11,7 +11,7 @@ statement as the same statement.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import Enum
 from math import ceil
 from typing import Any
@@ -241,7 +241,18 @@ def _answered_rows(block: Block, grouping: Grouping, binder: Binder) -> int:
 def _source(select: exp.Select) -> exp.Select:
     """`SELECT *` with the FROM and WHERE of a SELECT."""
     parts = {name: select.args.get(name) for name in ("from_", "joins", "where")}
-    return exp.Select(expressions=[exp.Star()], **{name: part for name, part in parts.items() if part}).copy()
+    return _select_of({"expressions": [exp.Star()], **parts})
+
+
+def _select_of(parts: Mapping[str, exp.Expr | Sequence[exp.Expr] | None]) -> exp.Select:
+    """A SELECT of copies of these parts. Of the parts themselves it would become the parent, for all who look."""
+    return exp.Select(
+        **{
+            name: part.copy() if isinstance(part, exp.Expr) else [one.copy() for one in part]
+            for name, part in parts.items()
+            if part
+        }
+    )
 
 
 def _two_steps(block: Block, grouping: Grouping, binder: Binder) -> list[TwoSteps] | None:
@@ -331,8 +342,8 @@ def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> 
         kept[name] = select.args.get(name)
     if grouping.groups:
         # Written out: positions and aliases would mean other columns in the fragment.
-        kept["group"] = exp.Group(expressions=list(grouping.groups))
-    inner = exp.Select(**{name: node for name, node in kept.items() if node is not None}).copy()
+        kept["group"] = exp.Group(expressions=[group.copy() for group in grouping.groups])
+    inner = _select_of(kept)
     text = list(render(inner, block))
     bound = _fragment_limit(limit, offset)
     if bound is not None:

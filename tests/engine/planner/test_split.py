@@ -158,3 +158,11 @@ def test_a_large_reference_table_is_joined_once_and_not_on_each_shard(days: int,
         assert session.execute(query).fetchall() == [(20,)]
         session.execute("SET duckraft_binding = streamed")
         assert session.plan(query).tier is Tier.SPLIT
+
+
+def test_a_block_that_is_not_pushed_in_the_end_is_left_as_it_was_read() -> None:
+    with Database.open(shards=2) as database, database.session() as session:
+        session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT 1 AS k, 2 AS v")
+        query = "SELECT *, count(*) FROM t GROUP BY ALL"
+        assert session.plan(query).tier is Tier.GATHER
+        assert session.execute(query).fetchall() == [(1, 2, 1)]
