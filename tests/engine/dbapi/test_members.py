@@ -13,10 +13,18 @@ import pytest
 import duckraft
 
 
+def members_of(theirs: Any) -> list[str]:
+    """Of the module, those that it has when it is imported: what other tests make it load becomes one, too."""
+    if theirs is not duckdb:
+        return dir(theirs)
+    command = [sys.executable, "-c", "import duckdb; print(*dir(duckdb))"]
+    return subprocess.run(command, capture_output=True, text=True, check=True, timeout=120).stdout.split()
+
+
 def unanswered(theirs: Any, ours: Any) -> list[str]:
     """The members of the one about which the other has nothing to say."""
     names = []
-    for name in (name for name in dir(theirs) if not name.startswith("_")):
+    for name in (name for name in members_of(theirs) if not name.startswith("_")):
         try:
             getattr(ours, name)
         except duckraft.NotSupportedError as error:
