@@ -2,7 +2,7 @@
 
 DuckDB finds equal parts in the plans of tables, but not always in those of unions. They are written as one common table
 expression, of which DuckDB decides, as of the user's own, whether it is kept or run in each place. Measured on the
-snowflake schema of `tests/bench`: `best_and_worst` goes from 2.4 to 1.2 of one DuckDB.
+snowflake schema of `tests/bench`: `best_and_worst` goes from 2.2 to 1.2 of one DuckDB.
 Promises: only subqueries of the same text are shared, which depend on nothing outside.
 """
 

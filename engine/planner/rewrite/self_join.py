@@ -2,7 +2,7 @@
 
 `k IN (SELECT a.k FROM t a, t b WHERE a.k = b.k AND a.x <> b.x)` makes n × (n − 1) rows of a key that has n, to learn
 what `GROUP BY k HAVING min(x) <> max(x)` tells. DuckDB sees that of a table, but not of a union. Measured on the
-snowflake schema of `tests/bench`: `split_and_refunded` goes from 9 to 1.1 of one DuckDB.
+snowflake schema of `tests/bench`: `split_and_refunded` goes from 8.8 to 1.4 of one DuckDB.
 Promises: only where it cannot count how often a key comes: in an IN, or in a common table expression that only such
 subqueries read.
 """

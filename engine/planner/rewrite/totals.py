@@ -2,7 +2,7 @@
 
 `(SELECT count(*) FROM t WHERE c), (SELECT avg(x) FROM t WHERE c)` reads `t` twice. So does a row of such subqueries
 that differ in the hour of a clock that they join: each of their aggregates gets its own conditions as a FILTER.
-Measured on the snowflake schema of `tests/bench`: `price_bands` and `hours` take 0.4 of the time. With different
+Measured on the snowflake schema of `tests/bench`: `price_bands` and `hours` take 0.8 and 0.4 of one DuckDB. With other
 conditions on a sharded table one pass was slower, 1.3, since scans filter more quickly than aggregates do.
 Promises: only subqueries are fused that depend on nothing outside, and no argument is computed for more rows than
 before.
