@@ -32,9 +32,7 @@ SETTLED = {
 
 _TIME = frozenset({"TimeZone", "Calendar"})
 _SAME_AS_UTC = frozenset({"UTC", "Etc/UTC"})
-_OUR_OWN = re.compile(
-    r"arrow|progress_bar|profil|_known_extensions|operator_memory_limit|^search_path$|^schema$"
-)
+_OUR_OWN = re.compile(r"arrow|progress_bar|profil|_known_extensions|^search_path$|^schema$")
 """Settings that duckraft sets on a connection as a statement needs them."""
 
 Settings = tuple[tuple[str, str], ...]

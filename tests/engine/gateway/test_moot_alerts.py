@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -18,6 +17,7 @@ from duckraft.engine.gateway.moot_alerts import moot_alerts
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
+from tests.engine.replication.in_process import wait_for
 
 Trouble = Callable[[FakeCluster], None]
 
@@ -94,8 +94,7 @@ def test_a_lock_is_moot_until_somebody_waits_for_it(database: Database, session:
     with database.session() as other:
         waiting = threading.Thread(target=lambda: other.execute("UPDATE t SET a = 3"))
         waiting.start()
-        while all(lock.granted for lock in database.monitoring.locks()):
-            time.sleep(0.001)
+        wait_for(lambda: not all(lock.granted for lock in database.monitoring.locks()))
         moot = moot_alerts(database.gateway)
         session.execute("COMMIT")
         waiting.join()

@@ -39,18 +39,21 @@ class Shop:
     session: Session
     plain: duckdb.DuckDBPyConnection
 
-    def reason(self, sql: str) -> str:
-        """Why the query is planned as it is, after its names, types and rows were found to be DuckDB's."""
+    def assert_same(self, sql: str) -> None:
+        """The query has DuckDB's names, types and rows."""
         expected = self.plain.sql(sql)
         result = self.session.execute(sql)
         columns = [(column.name, column.type) for column in result.columns]
         assert columns == list(zip(expected.columns, map(str, expected.types), strict=True))
         rows, wanted = _rounded(result.fetchall()), _rounded(expected.fetchall())
         assert rows == wanted if sql.rstrip().endswith("-- sorted") else Counter(rows) == Counter(wanted)
-        plan = self.session.plan(sql)
         # A plan that fails is replaced by the user's text, which would hide its fault.
-        self.session.context.connections.gateway.execute(attached_sql(plan)).fetchall()
-        return plan.reason
+        self.session.context.connections.gateway.execute(attached_sql(self.session.plan(sql))).fetchall()
+
+    def reason(self, sql: str) -> str:
+        """Why the query is planned as it is, after `assert_same`."""
+        self.assert_same(sql)
+        return self.session.plan(sql).reason
 
 
 @contextmanager

@@ -40,7 +40,7 @@ QUERIES = {
 @pytest.mark.parametrize("sql", QUERIES.values(), ids=QUERIES)
 def test_the_answer_is_the_same(star, sql, monkeypatch):
     monkeypatch.setattr(star_parts, "LEAST_ROWS", 100)
-    star.reason(sql)
+    star.assert_same(sql)
 
 
 def test_a_column_that_is_called_after_its_subquery_keeps_the_rules_away(star):
