@@ -77,7 +77,7 @@ def _dump_rows(shell: Interpreter, schema: str, name: str) -> None:
     table = f"{quote_identifier(schema)}.{quote_identifier(name)}"
     found = shell.query(
         "SELECT column_name, data_type FROM duckdb_columns() WHERE database_name = 'memory' AND NOT is_generated"
-        f" AND (schema_name, table_name) = ({quote_string(schema)}, {quote_string(name)}) ORDER BY column_index"
+        f" AND schema_name = {quote_string(schema)} AND table_name = {quote_string(name)} ORDER BY column_index"
     )
     columns = [dumped(shell.query, table, str(column), str(kind)) for column, kind in found]
     selected = ", ".join(

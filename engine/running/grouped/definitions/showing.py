@@ -11,7 +11,8 @@ if TYPE_CHECKING:
     from ....catalog.model import Table
     from ..connections.sessions import GroupSessions
 
-_OF_TABLE = "WHERE (schema_name, table_name) = ($1, $2)"
+# Not as a row comparison: DuckDB cannot push one into duckdb_columns(), which then binds all its built-in views.
+_OF_TABLE = "WHERE schema_name = $1 AND table_name = $2"
 _MADE_BY = f"""
     SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}
     UNION ALL SELECT 2, index_name, sql FROM duckdb_indexes() {_OF_TABLE}
