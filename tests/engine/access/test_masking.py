@@ -2,7 +2,7 @@
 
 import pytest
 
-from duckraft.engine.access.masking import masked
+from duckraft.engine.access.masking import is_plain, masked
 from duckraft.engine.coordination.cluster_settings import SETTINGS
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.own_settings import OWN
@@ -118,6 +118,13 @@ def test_the_settings_of_duckraft_are_shown_unless_they_have_secrets() -> None:
     for name in public | set(OWN):
         sql = f"SET {name} = 'x'"
         assert masked(sql) is sql
+
+
+@pytest.mark.parametrize("opener", ["/*", "/* ", "--", "---", "-- "])
+def test_a_statement_is_noticed_after_any_number_of_comment_openers(opener: str) -> None:
+    comment = f"SELECT 1 {opener * 200_000}"  # In quadratic time, this would take an hour.
+    assert is_plain(f"{comment} */")
+    assert not is_plain(f"{comment}call f('sesame') */")
 
 
 def test_a_long_text_with_a_secret_is_cut_before_it_costs_much() -> None:
