@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import os
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -15,6 +17,10 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.shard_files import ShardFiles
 from duckraft.engine.session import Session
+
+_CAPABILITY_VERSION = 0x20080522
+_IGNORE_FILE_MODES = 0b110
+"""CAP_DAC_OVERRIDE and CAP_DAC_READ_SEARCH, as <linux/capability.h> numbers them."""
 
 ROOT = Path(__file__).parents[2]
 TABLE = (
@@ -95,6 +101,22 @@ def run_python(code: str, *arguments: object, under: Sequence[str] = ()) -> str:
     )
     assert (done.returncode, done.stderr) == (0, ""), done.stderr
     return done.stdout
+
+
+@contextmanager
+def obeying_file_modes() -> Iterator[None]:
+    """Suspend the capabilities by which root ignores them, for this thread. Other users have none to lose."""
+    libc = ctypes.CDLL(None)
+    header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)()
+    assert libc.capget(header, sets) == 0
+    effective = sets[0]
+    sets[0] &= ~_IGNORE_FILE_MODES
+    assert libc.capset(header, sets) == 0
+    try:
+        yield
+    finally:
+        sets[0] = effective
+        assert libc.capset(header, sets) == 0
 
 
 def lose_last_entry(log: Path) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
 from pathlib import Path
@@ -11,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 
-from .damage import error_of, make, run_python
+from .damage import error_of, make, obeying_file_modes, run_python
 
 SETUP = """
 import subprocess, sys
@@ -206,11 +205,10 @@ def test_a_read_only_disk(tmp_path: Path) -> None:
 
 
 def test_a_directory_that_may_not_be_written(tmp_path: Path) -> None:
-    if os.geteuid() == 0:
-        pytest.skip("root may write everywhere")
     make(tmp_path / "db")
     (tmp_path / "db" / "LOCK").chmod(0o400)
-    error = error_of(lambda: Database.open(tmp_path / "db"))
+    with obeying_file_modes():
+        error = error_of(lambda: Database.open(tmp_path / "db"))
     (tmp_path / "db" / "LOCK").chmod(0o600)
     assert error.sqlstate == "42501"
     assert str(tmp_path / "db") in error.message

@@ -27,6 +27,7 @@ from duckraft.engine.errors import (
 )
 from duckraft.engine.storage import log as log_module
 from duckraft.engine.storage.log import Entry, EntryKind, ShardLog
+from tests.engine.damage import obeying_file_modes
 
 from .logs import add, add_durably, after_crash, bodies_of, open_log, segments_of
 
@@ -553,10 +554,8 @@ def test_a_read_only_directory_is_an_error(tmp_path: Path) -> None:
 
 
 def test_a_directory_without_permission_is_an_error(tmp_path: Path) -> None:
-    if os.geteuid() == 0:
-        pytest.skip("root may write everywhere")
     tmp_path.chmod(0o500)
-    with pytest.raises(OperationalError) as caught:
+    with obeying_file_modes(), pytest.raises(OperationalError) as caught:
         open_log(tmp_path / "log")
     tmp_path.chmod(0o700)
     assert caught.value.sqlstate == "42501"
