@@ -32,6 +32,14 @@ FOUND_WITHIN = {
 }
 """So many seeds, from 1, are enough to find a fault."""
 
+TRIED_FIRST = {
+    Bug.CHANGES_TOGETHER: 92,
+    Bug.CHANGE_IGNORED: 176,
+    Bug.VOTE_NOT_PERSISTED: 61,
+    Bug.COMMIT_AHEAD_OF_DISK: 452,
+}
+"""The seeds among them that found it last. They only save time: after a change of the simulation, the others follow."""
+
 RARE = {
     Bug.OLDER_TERM_COUNTED: 1000,
     Bug.CHANGE_BEFORE_COMMIT: 2500,
@@ -53,7 +61,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
 @pytest.mark.parametrize("bug", FOUND_WITHIN)
 def test_a_planted_fault_is_found(bug: Bug) -> None:
     def live_through_all() -> None:
-        for seed in range(1, FOUND_WITHIN[bug] + 1):
+        for seed in sorted(range(1, FOUND_WITHIN[bug] + 1), key=lambda seed: seed != TRIED_FIRST.get(bug)):
             Simulation(seed, bug).run()
 
     with pytest.raises(Violation):
