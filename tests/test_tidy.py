@@ -64,6 +64,7 @@ BEYOND_ONE_MODULE = {
     "tests/test_docs.py",
     "tests/test_readme.py",
     "tests/test_tidy.py",
+    "tests/test_tiers.py",
 }
 """Tests that are about more than one module, and so are not named after one."""
 
@@ -72,6 +73,7 @@ SUPPORT = (
     "tests/clients/",
     "tests/cluster/",
     "tests/compatibility/",
+    "tests/configurations/",
     "tests/differential/",
     "tests/isolation/",
     "tests/like_duckdb/",

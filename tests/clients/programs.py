@@ -23,6 +23,9 @@ DATABASE = "duckraft"
 REQUIRED = os.environ.get("DUCKRAFT_REQUIRE_PROGRAMS") == "1"
 """Whether a program that is missing fails the test that needs it."""
 
+are_allowed = True
+"""False during a test of the quick tier, which must pass where nothing was installed by hand."""
+
 
 @dataclass(frozen=True)
 class Server:
@@ -128,7 +131,14 @@ def environment() -> dict[str, str]:
 
 def program(name: str) -> str:
     """Its path; the test is skipped where it is missing."""
+    check_allowed(name)
     return shutil.which(name) or missing(name)
+
+
+def check_allowed(name: str) -> None:
+    """Fail a test of the quick tier that needs this program, whether it is installed or not."""
+    if not are_allowed:
+        pytest.fail(f"this test needs {name}, so it belongs in the slow tier: mark it `slow`")
 
 
 def package(name: str) -> ModuleType:

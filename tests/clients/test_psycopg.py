@@ -13,7 +13,7 @@ import pytest
 
 from tests.clients.programs import DATABASE, USER, Server, package
 from tests.engine.running.support import cancelling
-from tests.proxy.postgresql import is_installed, private_server
+from tests.proxy.postgresql import private_server
 
 
 @pytest.fixture
@@ -171,8 +171,6 @@ def test_errors_name_the_constraint(connection: Any) -> None:
 @pytest.fixture(scope="module")
 def postgresql() -> Iterator[Any]:
     """A connection to a PostgreSQL server, to compare with."""
-    if not is_installed():
-        pytest.skip("there is no PostgreSQL server")
     with (
         private_server(["fsync=off"]) as address,
         package("psycopg").connect(address, autocommit=True) as connection,

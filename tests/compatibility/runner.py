@@ -19,12 +19,14 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import duckdb
 
 from duckraft.engine import dbapi
+from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError
 from tests.differential.harness import Answer, Failure, Outcome, difference
 
@@ -96,20 +98,30 @@ class _Side:
         return Answer((), (count,) if is_change else ())
 
 
-def first_difference(path: Path, folder: Path, shards: int = 3) -> str | None:
-    """What keeps a file from running whole; None if nothing does. folder: an empty one. Raises BadFileError."""
-    lines = list(lines_of(path.read_text()))
-    lasts = any(line.sql == RESTART for line in lines)
+def restarts(path: Path) -> bool:
+    """Whether a file needs a database on disk."""
+    return RESTART in path.read_text().splitlines()
+
+
+def first_difference(
+    path: Path, folder: Path, shards: int = 3, database: Database | None = None
+) -> str | None:
+    """What keeps a file from running whole; None if nothing does. Raises BadFileError.
+
+    folder: an empty one. database: an empty one, for a file that does not restart; None for a new one.
+    """
+    lines, lasts = list(lines_of(path.read_text())), restarts(path)
     # DuckDB calls a database as its file is called.
     file, directory = (str(folder / "memory.db"), folder / "data") if lasts else (":memory:", None)
     plain = _Side(
         folder / "plain", lambda: duckdb.connect(file, config={"threads": 2}), lambda one: one.cursor()
     )
-    sharded = _Side(
-        folder / "sharded",
-        lambda: dbapi.connect(directory, shards=shards, threads=2),
-        dbapi.Connection.duplicate,
+    connect = (
+        partial(dbapi.connect, directory, shards=shards, threads=2)
+        if database is None
+        else partial(dbapi.Connection, database, owns=False)
     )
+    sharded = _Side(folder / "sharded", connect, dbapi.Connection.duplicate)
     with closing(plain), closing(sharded):
         for line in lines:
             expected = plain.ask(line)

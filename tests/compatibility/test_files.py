@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from .runner import FILES, BadFileError, first_difference
+from duckraft.engine.database import Database
+
+from .runner import FILES, BadFileError, first_difference, restarts
 
 NOT_WHOLE = {
     "catalog_show_tables": "SHOW TABLES tells how tables are sharded, unless a search path is set",
@@ -18,9 +20,18 @@ NOT_WHOLE = {
 }
 
 
-@pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_a_file_runs_whole_unless_it_is_known_why_not(path: Path, tmp_path: Path) -> None:
-    found = first_difference(path, tmp_path)
+@pytest.mark.sql
+@pytest.mark.parametrize("path", [path for path in FILES if not restarts(path)], ids=lambda path: path.stem)
+def test_a_file_runs_whole(path: Path, tmp_path: Path, database: Database) -> None:
+    check(path, first_difference(path, tmp_path, database=database))
+
+
+@pytest.mark.parametrize("path", list(filter(restarts, FILES)), ids=lambda path: path.stem)
+def test_a_file_with_restarts_runs_whole(path: Path, tmp_path: Path) -> None:
+    check(path, first_difference(path, tmp_path))
+
+
+def check(path: Path, found: str | None) -> None:
     if path.stem in NOT_WHOLE:
         assert found is not None, "it runs whole by now: take it off the list"
     else:

@@ -151,8 +151,13 @@ def load_sharded(
     """
     sharded = Sharded(f"{layout}, {shards} shards", shards, database=database)
     if not is_there:
-        sharded.run([*BEFORE, *create_statements(TABLES, layout, shards), *DATA, *AFTER])
+        sharded.run(setup(layout, shards))
     return sharded
+
+
+def setup(layout: str, shards: int) -> list[str]:
+    """The statements that create and fill the tables in duckraft."""
+    return [*BEFORE, *create_statements(TABLES, layout, shards), *DATA, *AFTER]
 
 
 def statements(theme: str) -> Iterator[Statement]:

@@ -1,7 +1,7 @@
 """The curated queries: every layout and shard count answers as one plain DuckDB does, on every tier.
 
-Each statement runs on all layouts, with a shard count that goes round from layout to layout; `python -m
-tests.differential --corpus` runs every statement on every layout with every shard count.
+Each statement runs in every configuration on one layout, and embedded on all layouts, with a shard count that goes
+round from layout to layout; `python -m tests.differential --corpus` runs every layout with every shard count.
 """
 
 from __future__ import annotations
@@ -10,11 +10,14 @@ from contextlib import closing
 
 import pytest
 
-from .corpus import load_plain, load_sharded, statements, themes
-from .harness import Answer, Outcome, Statement, ask_plain, connect_plain, difference
+from duckraft.engine.session import Session
+
+from .corpus import load_plain, load_sharded, setup, statements, themes
+from .harness import Answer, Outcome, Statement, ask_plain, ask_sharded, connect_plain, difference
 from .layouts import LAYOUTS, SHARD_COUNTS
 
 MISMATCHES_SHOWN = 8
+CORPUS = [each for theme in themes() for each in statements(theme)]
 
 Asked = list[tuple[Statement, Outcome]]
 
@@ -24,7 +27,24 @@ def asked() -> Asked:
     """Every statement of the corpus with plain DuckDB's answer."""
     with closing(connect_plain()) as plain:
         load_plain(plain)
-        return [(each, ask_plain(plain, each)) for theme in themes() for each in statements(theme)]
+        return [(each, ask_plain(plain, each)) for each in CORPUS]
+
+
+def label(statement: Statement) -> str:
+    return " ".join(statement.sql.split()) + (f" with {statement.parameters}" if statement.parameters else "")
+
+
+def load(session: Session) -> None:
+    for sql in setup("mixed", 3):
+        session.execute(sql)
+
+
+@pytest.mark.sql
+@pytest.mark.parametrize("number", range(len(CORPUS)), ids=lambda number: label(CORPUS[number]))
+def test_a_query_is_answered_as_by_one_duckdb(number: int, asked: Asked, database_with) -> None:
+    statement, expected = asked[number]
+    got = ask_sharded(database_with(load).session(), statement)
+    assert difference(expected, got, ordered=statement.ordered) is None, got
 
 
 @pytest.mark.parametrize("shards", SHARD_COUNTS)
@@ -50,8 +70,7 @@ def test_plain_duckdb_answers_every_statement_the_same_when_asked_again() -> Non
         load_plain(other, backwards=True)
         open_answers = [
             statement.sql
-            for theme in themes()
-            for statement in statements(theme)
+            for statement in CORPUS
             if difference(ask_plain(plain, statement), ask_plain(other, statement), ordered=statement.ordered)
         ]
     assert open_answers == []

@@ -1,4 +1,4 @@
-"""A database in memory with three shards, and a session on it; a store that speaks S3."""
+"""An object store that speaks S3."""
 
 from __future__ import annotations
 
@@ -6,22 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.database import Database
-from duckraft.engine.session import Session
 from tests.engine.archive.seaweed import Seaweed, seaweed
-
-
-@pytest.fixture
-def database() -> Iterator[Database]:
-    """A new database in memory."""
-    with Database.open(shards=3, threads=2) as database:
-        yield database
-
-
-@pytest.fixture
-def session(database: Database) -> Session:
-    """A session on it."""
-    return database.session()
 
 
 @pytest.fixture(scope="session")

@@ -14,6 +14,8 @@ from duckraft.engine.types import Parameters
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.support import cancelling
 
+pytestmark = pytest.mark.sql
+
 
 @pytest.fixture
 def table(session: Session) -> None:
@@ -85,6 +87,7 @@ def test_errors_have_a_state_and_a_position_in_the_users_text(
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 
 
+@pytest.mark.sql("embedded", "server")
 @pytest.mark.usefixtures("table")
 def test_system_tables_can_be_asked_like_any_other(session: Session) -> None:
     assert rows(session, "SHOW TABLES") == rows(session, "FROM duckraft.tables")
@@ -98,6 +101,7 @@ def test_system_tables_can_be_asked_like_any_other(session: Session) -> None:
     assert rows(session, "FROM copied ORDER BY 1") == [("copied",), ("t",), ("t",)]
 
 
+@pytest.mark.sql("embedded", "server")
 @pytest.mark.usefixtures("table")
 def test_explain_route_tells_shard_and_reason(session: Session) -> None:
     result = session.execute("EXPLAIN ROUTE SELECT * FROM t WHERE k = 3")
@@ -227,6 +231,7 @@ def test_what_is_no_text_harms_no_other_statement(session: Session) -> None:
     assert rows(session, "SELECT 1") == [(1,)]
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("before", ["SELECT 1", "CREATE TEMP TABLE own (k INTEGER)", "BEGIN"])
 def test_questions_leave_the_rows_of_an_open_result(session: Session, before: str) -> None:
     session.execute("CREATE TABLE asked (k INTEGER) SHARD BY HASH (k)")

@@ -63,8 +63,6 @@ def database() -> Iterator[Database]:
 
 @pytest.fixture(scope="module")
 def address() -> Iterator[str]:
-    if not postgresql.is_installed():
-        pytest.skip("PostgreSQL is not installed")
     with postgresql.private_server(["fsync=off"]) as found:
         yield found
 

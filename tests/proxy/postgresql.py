@@ -12,6 +12,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.clients.programs import check_allowed, missing
+
 _PROGRAMS = sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres")) or [
     Path(found).resolve() for found in [shutil.which("postgres")] if found
 ]
@@ -25,6 +27,9 @@ def is_installed() -> bool:
 @contextmanager
 def private_server(settings: Sequence[str] = ()) -> Iterator[str]:
     """A new, empty server, stopped at the end; gives its address as libpq takes it. settings: such as `fsync=off`."""
+    check_allowed("PostgreSQL")
+    if not is_installed():
+        missing("PostgreSQL")
     programs = _PROGRAMS[-1].parent
     user = _unprivileged() if os.geteuid() == 0 else None
     # Not below a test's own directory, into which only root may look.

@@ -1,8 +1,15 @@
-"""What a statement gives in PostgreSQL's dialect, a real PostgreSQL gives too: the same rows, or the same SQLSTATE."""
+"""What a statement gives in PostgreSQL's dialect, a real PostgreSQL gives too: the same rows, or the same SQLSTATE.
+
+PostgreSQL's answers are recorded in `answers.test`, so that the quick tier needs no server. After a change of the
+cases, `pytest --tier slow --rewrite` of this file records them again.
+"""
 
 from __future__ import annotations
 
+import datetime
 from collections.abc import Iterator
+from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import psycopg
@@ -11,28 +18,19 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.dialects.cases import CASES, TABLE
+from tests.golden import Case, read_cases
 from tests.proxy import postgresql
 from tests.proxy.serving import serving
 
-pytestmark = pytest.mark.skipif(not postgresql.is_installed(), reason="there is no PostgreSQL server")
+ANSWERS = Path(__file__).parent / "answers.test"
 
 Client = psycopg.Connection[Any]
 
 
-@pytest.fixture(scope="module")
-def real() -> Iterator[Client]:
-    """A connection to PostgreSQL, which has the table."""
-    with (
-        postgresql.private_server(["fsync=off"]) as address,
-        psycopg.connect(address, autocommit=True) as client,
-    ):
-        yield filled(client)
-
-
-@pytest.fixture(scope="module")
-def ours() -> Iterator[Client]:
-    """A connection to a database of two shards."""
-    with Database.open(shards=2) as database, serving(database, PostgresConnection) as running:
+@pytest.fixture
+def ours(database: Database) -> Iterator[Client]:
+    """A connection over PostgreSQL's protocol to a database that has the table."""
+    with serving(database, PostgresConnection) as running:
         address = f"host=127.0.0.1 port={running.port} user=bob dbname=duckraft sslmode=disable"
         with psycopg.connect(address, autocommit=True, options="-c dialect=postgresql") as client:
             yield filled(client)
@@ -46,6 +44,10 @@ def filled(client: Client) -> Client:
     return client
 
 
+def statements(about: str) -> list[str]:
+    return [line.strip() for line in CASES[about].splitlines() if line.strip()]
+
+
 def answer(client: Client, sql: str) -> object:
     """The rows of a statement, or the SQLSTATE of its error."""
     try:
@@ -55,8 +57,28 @@ def answer(client: Client, sql: str) -> object:
     return result.fetchall() if result.description else result.statusmessage
 
 
+def recorded() -> dict[str, object]:
+    """As values, not as text: 3.5 and Decimal('3.50') are the same answer."""
+    names = {"Decimal": Decimal, "datetime": datetime}
+    return {case.command: eval(case.output, names) for case in read_cases(ANSWERS)}
+
+
+@pytest.mark.sql("embedded", "distributed")
 @pytest.mark.parametrize("about", CASES)
-def test_the_answers_are_postgresqls(real: Client, ours: Client, about: str) -> None:
-    statements = [line.strip() for line in CASES[about].splitlines() if line.strip()]
-    told = [(sql, answer(ours, sql)) for sql in statements]
-    assert told == [(sql, answer(real, sql)) for sql in statements]
+def test_the_answers_are_postgresqls(ours: Client, about: str) -> None:
+    expected = recorded()
+    told = [(sql, answer(ours, sql)) for sql in statements(about)]
+    assert told == [(sql, expected[sql]) for sql in statements(about)]
+
+
+@pytest.mark.slow
+def test_the_recorded_answers_are_those_of_a_real_postgresql(rewrite: bool) -> None:
+    with (
+        postgresql.private_server(["fsync=off"]) as address,
+        psycopg.connect(address, autocommit=True) as client,
+    ):
+        filled(client)
+        told = {sql: answer(client, sql) for about in CASES for sql in statements(about)}
+    if rewrite:
+        ANSWERS.write_text("\n".join(Case("", sql, repr(one)).text() for sql, one in told.items()))
+    assert told == recorded()

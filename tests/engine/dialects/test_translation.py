@@ -20,6 +20,8 @@ from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.serving import serving
 
+pytestmark = pytest.mark.sql
+
 HALF = "SELECT 7/2"
 POSTGRESQL = "SET dialect = 'postgresql'"
 
@@ -68,6 +70,7 @@ def test_columns_are_called_as_in_postgresql(session: Session) -> None:
         assert " ".join(column.name for column in session.execute(sql).columns) == names
 
 
+@pytest.mark.internals
 def test_plans_are_those_of_the_translated_text(session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
     session.execute("INSERT INTO t SELECT * FROM range(10)")
@@ -124,6 +127,7 @@ def test_a_user_a_connection_and_a_server_set_it(tmp_path: Path) -> None:
             assert client.execute(HALF).fetchall() == [(3,)]
 
 
+@pytest.mark.internals
 def test_what_a_protocols_client_prepares_keeps_its_meaning(database: Database) -> None:
     with serving(database, PostgresConnection) as running:
         address = f"host=127.0.0.1 port={running.port} user=bob dbname=duckraft sslmode=disable"
@@ -139,6 +143,7 @@ def test_what_a_protocols_client_prepares_keeps_its_meaning(database: Database) 
             assert raised.value.diag.statement_position == "15"
 
 
+@pytest.mark.internals
 def test_settings_of_a_role_are_checked(session: Session) -> None:
     session.execute("CREATE USER ada")
     session.execute("ALTER USER ada SET TIME ZONE 'europe/berlin'")
@@ -176,6 +181,7 @@ def test_a_key_that_is_given_twice_is_refused_at_the_primary_too() -> None:
         )
 
 
+@pytest.mark.internals
 def test_monitoring_tells_what_the_client_wrote(session: Session, database: Database) -> None:
     session.execute(POSTGRESQL)
     session.execute("SELECT 7/2")

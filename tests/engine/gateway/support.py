@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import count
 from typing import Any
 
@@ -14,6 +15,10 @@ from duckraft.engine.shards.names import shard_table
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.log import ShardLog
 from duckraft.engine.types import Parameters, Row
+from tests.configurations.groups import with_groups
+
+_DECISIONS = "group_decisions"
+"""The table in which a group records the outcomes of two-phase commits."""
 
 
 def rows(session: Session, sql: str, parameters: Parameters = None) -> list[Row]:
@@ -31,24 +36,33 @@ def error_of(session: Session, sql: str, parameters: Parameters = None) -> Error
 
 
 def contents(database: Database) -> dict[tuple[str, int], list[Row]]:
-    """The rows of every shard of every table, read past the planner, in an order of their own."""
-    with database.gateway.asking() as connection:
-        return {
-            (table.name, shard): duck.rows(connection, f"FROM {shard_table(table, shard)} ORDER BY ALL")
-            for table in database.catalog.ready_tables()
-            for shard in range(table.strategy.shard_count)
-        }
+    """The sorted rows of every shard of every table, read without the planner. Shards of groups are numbered on."""
+    found: dict[tuple[str, int], list[Row]] = {}
+    counts: Counter[str] = Counter()
+    for one in with_groups(database):
+        with one.gateway.asking() as connection:
+            for table in one.catalog.ready_tables():
+                if table.name == _DECISIONS:
+                    continue
+                for shard in range(table.strategy.shard_count):
+                    rows = duck.rows(connection, f"FROM {shard_table(table, shard)} ORDER BY ALL")
+                    found[table.name, counts[table.name]] = rows
+                    counts[table.name] += 1
+    return found
 
 
 def tables_on_shards(database: Database) -> set[str]:
     """The names of the users' tables that any shard has."""
-    with database.gateway.asking() as connection:
-        found = duck.rows(
-            connection,
-            "SELECT DISTINCT table_name FROM duckdb_tables()"
-            " WHERE starts_with(database_name, 'duckraft_') AND schema_name <> 'duckraft'",
-        )
-    return {name for (name,) in found}
+    names: set[str] = set()
+    for one in with_groups(database):
+        with one.gateway.asking() as connection:
+            found = duck.rows(
+                connection,
+                "SELECT DISTINCT table_name FROM duckdb_tables()"
+                " WHERE starts_with(database_name, 'duckraft_') AND schema_name <> 'duckraft'",
+            )
+        names.update(name for (name,) in found)
+    return names - {_DECISIONS}
 
 
 def fail_once(patch: pytest.MonkeyPatch, method: str, number: int) -> None:

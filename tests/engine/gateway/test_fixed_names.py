@@ -11,6 +11,8 @@ from duckraft.engine.gateway import fixed_names
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 SETUP = (
     "CREATE TYPE mood AS ENUM ('low', 'high')",
     "CREATE TABLE t (k INTEGER, how VARCHAR) SHARD BY HASH (k)",
@@ -45,6 +47,7 @@ DEFINITIONS = [
 ]  # fmt: skip
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("reopen", [False, True])
 def test_temporary_twins_change_nothing(tmp_path: Path, reopen: bool) -> None:
     with Database.open(tmp_path, shards=2) as database:
@@ -69,9 +72,9 @@ def check_with_twins(session: Session) -> None:
 
 
 @pytest.fixture
-def session() -> Session:
+def session(database: Database) -> Session:
     """A session of a database with the setup."""
-    session = Database.open(shards=2).session()
+    session = database.session()
     for sql in SETUP:
         session.execute(sql)
     return session
@@ -150,6 +153,7 @@ def test_the_text_of_any_view_is_listed(session: Session, name: str, query: str)
     assert texts == [(f"CREATE VIEW {name} AS {query};",)]
 
 
+@pytest.mark.internals
 def test_no_view_is_lost_for_its_full_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Database.open(tmp_path, shards=2) as database:
         session = database.session()

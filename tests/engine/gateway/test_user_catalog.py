@@ -12,6 +12,8 @@ from duckraft.engine.gateway.user_catalog import FUNCTIONS
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 DEFINITIONS = (
     "CREATE SCHEMA s",
     "CREATE TYPE mood AS ENUM ('good', 'bad')",
@@ -160,6 +162,7 @@ def test_what_stands_in_front_of_duckdbs_lists_cannot_be_dropped(session: Sessio
     assert {name for (name,) in rows(session, "SELECT table_name FROM duckdb_tables()")} == {"t", "u", "mine"}
 
 
+@pytest.mark.sql("embedded", "server")
 def test_duckdbs_own_functions_are_still_there(session: Session) -> None:
     for name in FUNCTIONS:
         if name.startswith("duckdb_"):

@@ -11,14 +11,20 @@ from duckraft.engine.errors import Violated
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of
 
+pytestmark = pytest.mark.sql
+
 TABLE = """CREATE TABLE t (id INT CONSTRAINT first PRIMARY KEY, name VARCHAR NOT NULL UNIQUE, a INT, b INT,
     CONSTRAINT "A" CHECK (a > 0), CHECK (b < 5), CHECK (a <> b), CONSTRAINT pair UNIQUE (a, b)) REFERENCE"""
 
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     session.execute(TABLE)
     session.execute("INSERT INTO t VALUES (1, 'x', 1, 2)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(
@@ -42,6 +48,7 @@ def test_the_constraint_is_told(
     assert (error.sqlstate, error.violated) == (sqlstate, Violated("main", "t", constraint, column))
 
 
+@pytest.mark.internals
 def test_names_stay_when_the_table_changes(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:
         session = database.session()

@@ -71,7 +71,6 @@ def ask(shop: Database) -> Iterator[Asking]:
 
 
 @pytest.fixture
-def empty() -> Iterator[Asking]:
-    """Questions to a database of one's own."""
-    with Database.open(None, shards=2) as database, database.session() as session:
-        yield Asking(session)
+def empty(session: Session) -> Asking:
+    """Questions to an empty database. They are translated in the session, so it cannot be one on a server."""
+    return Asking(session)

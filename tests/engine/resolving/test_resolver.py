@@ -19,6 +19,8 @@ from duckraft.engine.sql.shown_list import UNRESERVED_LISTS
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import two_nodes
 
+pytestmark = pytest.mark.sql
+
 
 def run(session: Session, script: str) -> Session:
     for sql in script.split(";"):
@@ -31,6 +33,7 @@ def tenant(database: Database, schema: str) -> Session:
     return run(database.session(), script)
 
 
+@pytest.mark.internals
 def test_sessions_with_one_text_and_other_paths_share_no_plan(database: Database) -> None:
     sessions = {schema: tenant(database, schema) for schema in "ab"}
     for key in range(4):  # From the second one on, the shapes are known.
@@ -64,6 +67,7 @@ def test_a_node_sends_the_primary_what_names_mean() -> None:
         assert rows(session, "SELECT count(*) FROM t") == [(3,)]
 
 
+@pytest.mark.internals
 def test_rights_are_those_on_what_the_path_finds(database: Database) -> None:
     owner = tenant(database, "hr")
     run(owner, "CREATE USER ada SUPERUSER; CREATE USER bob; CREATE TABLE main.t AS SELECT 'open' AS v")
@@ -78,6 +82,7 @@ def test_rights_are_those_on_what_the_path_finds(database: Database) -> None:
     assert error_of(bob, "EXPLAIN ANALYSE DROP TABLE t").sqlstate == "42501"
 
 
+@pytest.mark.internals
 def test_duckrafts_own_statements_go_by_the_path(database: Database) -> None:
     session = tenant(database, "a")
     run(
@@ -112,6 +117,7 @@ WORDS = (
 )
 
 
+@pytest.mark.internals
 @settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(words=st.lists(st.sampled_from(WORDS.split()), max_size=7))
 def test_any_text_is_resolved_and_only_once(session: Session, words: list[str]) -> None:

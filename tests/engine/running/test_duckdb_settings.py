@@ -11,13 +11,19 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 ON_A_SHARD = "SELECT {} FROM t WHERE k = 1"
 
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     """t: ten rows by hash."""
     session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(10)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize("used_before", [False, True])
@@ -95,6 +101,7 @@ def test_a_session_does_not_see_the_variables_of_another(database: Database, ses
     assert rows(database.session(), "SELECT getvariable('x')") == [(None,)]
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize(
     ("setting", "change", "value"),
     [

@@ -13,17 +13,23 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 TABLE = (
     "CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)",
     "INSERT INTO t SELECT i, 'v' || i FROM range(20) r(i)",
 )
 
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     """t: twenty rows by hash of k."""
     for sql in TABLE:
         session.execute(sql)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.fixture
@@ -132,6 +138,7 @@ def test_a_statement_that_could_not_run_is_not_prepared(
     assert error_of(session, "EXECUTE p").sqlstate == "26000"
 
 
+@pytest.mark.internals
 def test_a_statement_by_key_goes_to_one_shard(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     session.execute("PREPARE p AS SELECT v FROM t WHERE k = $1")
     asked: list[int] = []

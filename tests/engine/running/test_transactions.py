@@ -13,12 +13,18 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Row
 from tests.engine.running.support import Beside, until
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def accounts(session: Session) -> None:
+
+def fill(session: Session) -> None:
     session.execute("CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER) SHARD BY HASH (id)")
     for number in (1, 2, 3):
         session.execute("INSERT INTO accounts VALUES (?, 100)", [number])
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def rows(session: Session, sql: str) -> list[Row]:
@@ -172,6 +178,7 @@ def test_a_transaction_that_takes_too_long_gives_its_locks_up(
     assert rows(session, "SELECT 1") == [(1,)]
 
 
+@pytest.mark.internals
 def test_a_transaction_is_not_idle_while_rows_are_read(session: Session) -> None:
     session.execute("SET idle_in_transaction_session_timeout = '1h'")
     session.execute("BEGIN")
@@ -201,6 +208,7 @@ def test_a_statement_is_stopped_when_the_time_of_its_transaction_is_up(session: 
     assert session.execute("ROLLBACK").tag == "ROLLBACK"
 
 
+@pytest.mark.internals
 def test_a_timer_hits_no_transaction_but_its_own(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     timers: list[object] = []
     watchdog = SimpleNamespace(watch=lambda timer, _: timers.append(timer), forget=timers.remove)
@@ -289,6 +297,7 @@ def test_show_transactions_tells_who_does_what(database: Database, session: Sess
     assert rows(session, f"SHOW TRANSACTIONS WHERE session = '{other.name}'") == []
 
 
+@pytest.mark.internals
 def test_sessions_are_known_until_they_are_closed(database: Database) -> None:
     known = database.gateway.sessions
     other = database.session()

@@ -9,6 +9,8 @@ from duckraft.engine.dialects.additions.arrays import as_list
 from duckraft.engine.sql.lexer import significant
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 
 @pytest.mark.parametrize(
     ("literal", "expected"),

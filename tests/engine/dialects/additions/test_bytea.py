@@ -8,6 +8,8 @@ from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import DataError
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 
 @pytest.mark.parametrize(
     ("sql", "expected"),

@@ -9,6 +9,8 @@ import pytest
 from duckraft.engine.errors import Error, NotSupportedError
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 _KEYS = ["id INTEGER PRIMARY KEY", "id BIGINT PRIMARY KEY", "id VARCHAR PRIMARY KEY", "id INTEGER"]
 
 

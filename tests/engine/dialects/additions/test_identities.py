@@ -7,6 +7,8 @@ import pytest
 from duckraft.engine.errors import Error
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 _MERGE = "MERGE INTO t USING (SELECT 7 AS i) AS s ON t.id = s.i WHEN"
 
 

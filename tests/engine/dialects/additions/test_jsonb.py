@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
-from duckraft.engine.database import Database
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import Error
+from duckraft.engine.session import Session
 from tests.engine.pg_catalog.support import Asking
+
+pytestmark = pytest.mark.sql("embedded", "distributed")
 
 _DOCUMENT = '{"a": 1, "b": [1, null, {"c": "x", "d/e": 2}], "n": null}'
 
 
-@pytest.fixture(scope="module")
-def ask() -> Iterator[Asking]:
-    with Database.open(shards=2) as database, database.session() as session:
-        session.execute("CREATE TABLE docs (id INTEGER PRIMARY KEY, data JSON, tags VARCHAR[])")
-        session.execute("INSERT INTO docs VALUES (1, ?, ['x']), (2, NULL, NULL)", [_DOCUMENT])
-        yield Asking(session)
+def fill(session: Session) -> None:
+    session.execute("CREATE TABLE docs (id INTEGER PRIMARY KEY, data JSON, tags VARCHAR[])")
+    session.execute("INSERT INTO docs VALUES (1, ?, ['x']), (2, NULL, NULL)", [_DOCUMENT])
+
+
+@pytest.fixture
+def ask(database_with) -> Asking:
+    return Asking(database_with(fill).session())
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,8 @@ import pytest
 
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 _TEXT = "2026-01-02 03:04:05.678 +01:00"
 _TIME = datetime(2026, 1, 2, 2, 4, 5, 678_000, tzinfo=UTC)
 

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from duckraft.engine.dialects.additions.preparing import with_casts
 from tests.engine.pg_catalog.support import Asking
+
+pytestmark = pytest.mark.sql("embedded", "distributed")
 
 
 def test_parameters_have_the_types_that_are_listed(empty: Asking) -> None:

@@ -10,6 +10,8 @@ import pytest
 from duckraft.engine.errors import Error, NotSupportedError
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 _AT = "TIMESTAMP '2024-02-03 14:05:06.789'"
 
 

@@ -8,6 +8,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.sessions import Client
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 _COUNTS = "SELECT (SELECT count(*) FROM a), (SELECT count(*) FROM b), (SELECT count(*) FROM c)"
 
 

@@ -9,6 +9,8 @@ from duckraft.engine.dialects.additions.untyped import types_of_texts
 from duckraft.engine.errors import ProgrammingError
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 
 @pytest.fixture
 def photos(empty: Asking) -> Asking:

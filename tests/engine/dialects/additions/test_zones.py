@@ -6,6 +6,8 @@ import pytest
 
 from tests.engine.pg_catalog.support import Asking
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
 _WINTER, _SUMMER = "TIMESTAMPTZ '2024-01-01 12:00:00+00'", "TIMESTAMPTZ '2024-07-01 12:00:00+00'"
 
 

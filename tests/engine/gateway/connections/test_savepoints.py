@@ -12,10 +12,16 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Row
 from tests.engine.running.support import Beside, until
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def accounts(session: Session) -> None:
+
+def fill(session: Session) -> None:
     make(session)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def make(session: Session) -> None:
@@ -137,6 +143,7 @@ def test_repeatable_read_has_none_beside_temporary_tables(session: Session) -> N
     assert state_of(session, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ") == "25001"
 
 
+@pytest.mark.internals
 def test_what_was_undone_does_not_come_back_when_the_database_is_opened_again(tmp_path: Path) -> None:
     with Database.open(tmp_path / "data", shards=3, threads=2) as database:
         session = database.session()

@@ -15,14 +15,20 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import create_as_before, error_of, keys_of_three_shards, rows
 from tests.engine.running.support import Beside, until
 
+pytestmark = pytest.mark.sql
+
 CHANGE = "UPDATE t SET v = v + 1 WHERE k = {}"
 
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     """t: the keys 1 to 8 on three shards, at least one on each."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, 0 FROM range(1, 9)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def begun(database: Database, *statements: str) -> Session:
@@ -63,6 +69,7 @@ def in_thread(call: Callable[[], object]) -> tuple[threading.Thread, list[object
     return thread, outcome
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("count", [2, 3])
 def test_of_a_circle_over_several_shards_the_youngest_gives_way(
     database: Database, session: Session, count: int
@@ -197,6 +204,7 @@ def test_a_hot_key_gets_every_change(database: Database, session: Session) -> No
     assert rows(session, "SELECT v FROM t WHERE k = 1") == [(60,)]
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("wanted", [CHANGE.format(1), "DROP TABLE t", "LOCK RESOURCE 'import'"])
 def test_closing_the_database_ends_open_transactions_and_waits(tmp_path: Path, wanted: str) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
@@ -222,6 +230,7 @@ def test_an_export_that_could_not_keep_to_the_snapshot_is_refused(database: Data
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.internals
 def test_tables_that_a_foreign_key_links_are_locked_in_one_order(database: Database) -> None:
     """Or else who adds to the one and who adds to the other would often end in a deadlock."""
     session = database.session()

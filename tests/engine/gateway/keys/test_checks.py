@@ -13,14 +13,20 @@ from duckraft.engine.gateway.keys import checks
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """p with rows 1 to 3, and c, whose two rows refer to 1 and to none."""
     session.execute("CREATE TABLE p (id INT PRIMARY KEY, name VARCHAR UNIQUE)")
     session.execute("CREATE TABLE c (id INT PRIMARY KEY, p_id INT REFERENCES p) SHARDS 2")
     session.execute("INSERT INTO p VALUES (1, 'one'), (2, 'two'), (3, 'three')")
     session.execute("INSERT INTO c VALUES (1, 1), (2, NULL)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(
@@ -172,6 +178,7 @@ def test_a_snapshot_hides_no_orphan(database: Database, session: Session, first:
     assert error_of(session, second).sqlstate == "40001"
 
 
+@pytest.mark.internals
 def test_executemany_is_checked(tmp_path: Path) -> None:
     with connect(tmp_path / "db") as connection:
         cursor = connection.cursor()
@@ -230,6 +237,7 @@ def test_what_keeps_a_grandchild_keeps_all(database: Database, session: Session)
     assert contents(database) == before
 
 
+@pytest.mark.internals
 def test_what_went_along_is_gone_after_a_crash(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:
         session = database.session()
@@ -276,6 +284,7 @@ def test_no_road_leaves_a_duplicate(database: Database, session: Session, tmp_pa
     assert contents(database) == before
 
 
+@pytest.mark.internals
 def test_a_large_table_is_checked_in_several_passes(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -302,6 +311,7 @@ def test_values_may_pass_from_row_to_row(session: Session) -> None:
     assert rows(session, "FROM seat ORDER BY id") == [(1, 2, 2), (2, 1, 1)]
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("end", ["COMMIT", "SET CONSTRAINTS ALL IMMEDIATE"])
 def test_rows_that_wait_for_duckdb_are_checked_too(session: Session, end: str) -> None:
     session.execute(

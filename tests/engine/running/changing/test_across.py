@@ -9,9 +9,10 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """t: 12 rows over three shards; s: 6 rows spread evenly; r: a reference table."""
     for sql in (
         "CREATE TABLE t (k INT PRIMARY KEY, a INT DEFAULT 7 CHECK (a < 1000), v VARCHAR NOT NULL,"
@@ -23,6 +24,11 @@ def tables(session: Session) -> None:
         "INSERT INTO r VALUES (1, 'one'), (2, 'two')",
     ):
         session.execute(sql)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(

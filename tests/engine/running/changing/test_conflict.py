@@ -8,12 +8,18 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """t: 6 rows over three shards."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, a INT DEFAULT 7, v VARCHAR) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, range, 'v' FROM range(6)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(

@@ -10,14 +10,20 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """t: two rows; g is made by DuckDB."""
     session.execute(
         "CREATE TABLE t (k INT PRIMARY KEY, v VARCHAR DEFAULT 'd', g INT GENERATED ALWAYS AS (k * 2))"
     )
     session.execute("INSERT INTO t (k) VALUES (1), (2)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,10 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """t: 20 rows over three shards, co-located with u; r: a reference table."""
     for sql in (
         "CREATE TABLE t (k INT, b INT, v VARCHAR NOT NULL, PRIMARY KEY (k, b), CHECK (b < 100)) SHARD BY HASH (k)",
@@ -21,6 +22,11 @@ def tables(session: Session) -> None:
         "INSERT INTO r VALUES (1, 'one'), (2, 'two'), (3, 'three')",
     ):
         session.execute(sql)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(
@@ -128,6 +134,7 @@ def test_positions_of_errors_are_those_of_the_users_text(session: Session) -> No
         assert error_of(session, sql, [1, 2]).position == sql.index("nosuch") + 1
 
 
+@pytest.mark.sql("embedded", "server")
 def test_explain_shows_the_shards_and_why_no_shard_can_do_it_alone(session: Session) -> None:
     before = rows(session, "SELECT count(*) FROM t")
     assert rows(session, "EXPLAIN UPDATE t SET v = 'x' WHERE k = 1")[0] == ("UPDATE",)

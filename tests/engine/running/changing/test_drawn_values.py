@@ -8,6 +8,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 
 @pytest.fixture
 def session(database: Database) -> Session:

@@ -15,6 +15,8 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 from tests.engine.replication.in_process import Members
 
+pytestmark = pytest.mark.sql
+
 TABLES = (
     "CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER)",
     "CREATE TABLE log (what VARCHAR, id INTEGER, v INTEGER)",
@@ -29,9 +31,13 @@ def run(session: Session, *statements: str) -> None:
         session.execute(sql).close()
 
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+def fill(session: Session) -> None:
     run(session, *TABLES)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(
@@ -62,6 +68,7 @@ def test_they_fire_once_on_every_road(session: Session, tmp_path: Path, sql: str
         run(session, "DELETE FROM t", "DELETE FROM log")
 
 
+@pytest.mark.internals
 def test_executemany_fires_for_each_set() -> None:
     with duckraft.connect() as connection:
         for sql in (*TABLES, COUNTING):
@@ -215,6 +222,7 @@ def test_no_session_loses_what_the_trigger_of_another_has_added(database: Databa
     assert rows(session, "SELECT v FROM log") == [(24,)]
 
 
+@pytest.mark.internals
 def test_a_log_that_is_run_again_fires_nothing(tmp_path: Path) -> None:
     with Database.open(tmp_path / "a", shards=2) as database:
         run(database.session(), *TABLES, COPYING, "INSERT INTO t VALUES (1, 1)")
@@ -225,6 +233,7 @@ def test_a_log_that_is_run_again_fires_nothing(tmp_path: Path) -> None:
         assert rows(session, LOG) == [("new", 1, 1), ("new", 2, 2)]
 
 
+@pytest.mark.internals
 def test_a_replica_fires_them_when_it_is_the_primary_and_not_before(tmp_path: Path) -> None:
     with Members(tmp_path) as members:
         primary = members.primary()
@@ -269,6 +278,7 @@ def test_a_table_is_made_of_what_a_change_returns(session: Session) -> None:
     assert (rows(session, "FROM old"), rows(session, "FROM t")) == ([(1, 1)], [(2, 2)])
 
 
+@pytest.mark.internals
 def test_changes_in_a_with_are_described_and_not_run(session: Session) -> None:
     run(session, "INSERT INTO t VALUES (1, 1)")
     told = describe(

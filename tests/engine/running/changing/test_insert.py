@@ -9,16 +9,22 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters, Row
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
+
 CREATE = (
     "CREATE TABLE t (k INT, b INT DEFAULT 7, v VARCHAR NOT NULL DEFAULT 'd', g INT GENERATED ALWAYS AS (k * 2),"
     " PRIMARY KEY (k, b), CHECK (b < 1000)) SHARD BY HASH (k)"
 )
 
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     """An empty table t with defaults and a generated column."""
     session.execute(CREATE)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(
@@ -47,6 +53,7 @@ def test_forms_of_insert(session: Session, sql: str, parameters: Parameters, exp
     assert rows(session, "FROM t ORDER BY k") == expected
 
 
+@pytest.mark.internals
 def test_every_row_is_on_the_shard_of_its_key(database: Database, session: Session) -> None:
     session.execute("INSERT INTO t (k) SELECT range FROM range(500)")
     session.execute("INSERT INTO t (k) VALUES " + ", ".join(f"({k})" for k in range(500, 600)))

@@ -9,9 +9,10 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters, Row
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """t: 6 rows over three shards; s: changes for 2 of them, and 2 rows that are new."""
     for sql in (
         "CREATE TABLE t (k INT PRIMARY KEY, a INT DEFAULT 7, v VARCHAR) SHARD BY HASH (k)",
@@ -20,6 +21,11 @@ def tables(session: Session) -> None:
         "INSERT INTO s VALUES (4, 40, 's4'), (5, 50, 's5'), (60, 600, 's60'), (61, 610, NULL)",
     ):
         session.execute(sql)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.memtable import CALM
 
+pytestmark = pytest.mark.sql
+
 VALUES: dict[str, list[Any]] = {
     "TINYINT": [127, -128, 128, 1.5, "7", True],
     "INTEGER": [2**31 - 1, -(2**31), 2**31, "x"],

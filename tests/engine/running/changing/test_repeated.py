@@ -7,6 +7,8 @@ import pytest
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 NEW = "(1, 10), (1, 20), (6, 1), (6, 2), (6, 3), (7, 1), (8, 1)"
 UPSERT = "ON CONFLICT (k) DO UPDATE SET v = excluded.v"
 

@@ -8,6 +8,8 @@ from duckraft.engine.running.changing.returned import in_order
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows
 
+pytestmark = pytest.mark.sql
+
 LAYOUTS = [
     "SHARD BY HASH (id) SHARDS 4",
     "SHARD BY CONSISTENT HASH (id) SHARDS 4",

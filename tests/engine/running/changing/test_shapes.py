@@ -18,11 +18,15 @@ from duckraft.engine.sql.statement import Statement
 from duckraft.engine.types import Parameters
 
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+def fill(session: Session) -> None:
     """A table with a key of one column, and one of two."""
     session.execute("CREATE TABLE t (k BIGINT PRIMARY KEY, v VARCHAR, n INT DEFAULT 7) SHARD BY HASH (k)")
     session.execute("CREATE TABLE c (a INT, b VARCHAR, n INT) SHARD BY HASH (a, b)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.fixture

@@ -15,13 +15,17 @@ from duckraft.engine.types import Parameters
 from tests.engine.gateway.support import contents, create_as_before
 
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+def fill(session: Session) -> None:
     """Tables with keys of one column and of two, one without a key, and a reference table."""
     session.execute("CREATE TABLE t (k BIGINT, v VARCHAR, n INT DEFAULT 0) SHARD BY HASH (k)")
     session.execute("CREATE TABLE c (a INT, b VARCHAR, n INT) SHARD BY HASH (a, b)")
     session.execute("CREATE TABLE e (n INT) SHARD BY EVENLY")
     session.execute("CREATE TABLE r (k INT) REFERENCE")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def targets(database: Database, sql: str, parameters: Parameters = None) -> tuple[WriteTarget, ...]:

@@ -9,6 +9,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 SHARDED = [
     "CREATE TABLE t (k INT, v INT) SHARD BY HASH (k)",
     "INSERT INTO t SELECT range, range FROM range(10)",
@@ -17,12 +19,15 @@ SHARDED = [
 ]
 
 
-@pytest.fixture(autouse=True)
-def tables(database: Database) -> None:
-    """t and u, made by another session."""
-    with database.session() as session:
-        for sql in SHARDED:
-            session.execute(sql)
+def fill(session: Session) -> None:
+    """t and u."""
+    for sql in SHARDED:
+        session.execute(sql)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(

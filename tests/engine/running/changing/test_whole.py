@@ -8,6 +8,8 @@ import pytest
 from duckraft.engine.results.opening import always
 from duckraft.engine.session import Session
 
+pytestmark = pytest.mark.sql
+
 _MONTH = pa.MonthDayNano([1, 0, 0])
 _INFINITE = 2**31 - 1
 _LAYOUTS = ["SHARD BY HASH (id) SHARDS 4", "SHARD BY EVENLY SHARDS 3", "REFERENCE"]

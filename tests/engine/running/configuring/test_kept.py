@@ -8,7 +8,10 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import rows
 
+pytestmark = pytest.mark.sql
 
+
+@pytest.mark.internals
 @pytest.mark.parametrize(
     ("sql", "name"),
     [

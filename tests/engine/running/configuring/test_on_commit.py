@@ -10,7 +10,10 @@ from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
 
+
+@pytest.mark.internals
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 @pytest.mark.parametrize("protocol", [EMBEDDED, "lines"])
 def test_drop(database: Database, protocol: str, end: str) -> None:

@@ -12,6 +12,8 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
+
 COLUMNS = "(k INT, v INT, s STRUCT(a INT, b STRUCT(c INT)), l STRUCT(x INT)[])"
 FILL = "INSERT INTO t SELECT range, range, {'a': range, 'b': {'c': 1}}, [{'x': range}] FROM range(10)"
 
@@ -106,6 +108,7 @@ def table(session: Session) -> None:
     session.execute("INSERT INTO t SELECT range, range FROM range(10)")
 
 
+@pytest.mark.sql("embedded", "server")
 @pytest.mark.usefixtures("table")
 def test_a_new_primary_key_is_kept(database: Database, session: Session) -> None:
     session.execute("ALTER TABLE IF EXISTS memory.main.t ADD PRIMARY KEY (k)")
@@ -187,6 +190,7 @@ def test_a_view_gets_another_name(tmp_path: Path) -> None:
         assert (database.catalog.definitions, database.catalog.comments) == ((), ())
 
 
+@pytest.mark.internals
 @pytest.mark.usefixtures("table")
 def test_what_cannot_be_saved_is_not_done(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch

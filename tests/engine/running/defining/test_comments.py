@@ -12,6 +12,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 OBJECTS = [
     "CREATE TABLE t (k INT, v INT)",
     "CREATE TABLE r (k INT)",

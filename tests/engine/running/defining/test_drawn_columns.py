@@ -4,14 +4,21 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+
+def fill(session: Session) -> None:
     session.execute("CREATE TABLE t AS SELECT range AS k FROM range(9)")
     session.execute("CREATE SEQUENCE n MAXVALUE 12")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def test_its_constraints_hold_and_no_trigger_fires(session: Session) -> None:

@@ -10,6 +10,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, create_as_before, error_of, rows, tables_on_shards
 
+pytestmark = pytest.mark.sql
+
 PARENT = "CREATE TABLE p (id INT PRIMARY KEY, a INT, UNIQUE (a, id)) SHARD BY HASH (id)"
 KEPT = [
     (PARENT, "CREATE TABLE c (x INT REFERENCES p (id), y INT) SHARD BY HASH (x)"),
@@ -81,6 +83,7 @@ def test_a_schema_goes_with_its_foreign_keys(database: Database, session: Sessio
     assert database.catalog.tables == {}
 
 
+@pytest.mark.internals
 def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
     database: Database, session: Session
 ) -> None:
@@ -102,6 +105,7 @@ def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
     assert error_of(session, "DELETE FROM p").sqlstate == "23503"
 
 
+@pytest.mark.internals
 def test_a_key_that_duckdb_keeps_to_the_table_itself_goes_first(session: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE")
     create_as_before(

@@ -11,12 +11,18 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """t: ten rows by hash of k."""
     session.execute("CREATE TABLE t (k INT, v INT, w VARCHAR) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, range, 'x' FROM range(10)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def count(database: Database, name: str = "i") -> int:
@@ -25,6 +31,7 @@ def count(database: Database, name: str = "i") -> int:
         return len(duck.rows(connection, "FROM duckdb_indexes() WHERE index_name = ?", [name]))
 
 
+@pytest.mark.internals
 def test_an_index_is_on_every_shard(database: Database, session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
     assert count(database) == 3
@@ -36,6 +43,7 @@ def test_an_index_is_on_every_shard(database: Database, session: Session) -> Non
     assert database.catalog.pending is None
 
 
+@pytest.mark.internals
 def test_of_several_indexes_none_is_dropped(database: Database, session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
     session.execute("CREATE INDEX j ON t (w)")
@@ -43,6 +51,7 @@ def test_of_several_indexes_none_is_dropped(database: Database, session: Session
     assert (count(database, "i"), count(database, "j")) == (3, 3)
 
 
+@pytest.mark.internals
 def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE u (k INT) SHARD BY HASH (k) SHARDS 1")
     session.execute("CREATE INDEX i ON u (k)")
@@ -51,6 +60,7 @@ def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, sess
     assert error_of(session, "CREATE INDEX i ON t (v)").sqlstate == "42P07"
 
 
+@pytest.mark.internals
 def test_indexes_of_schemas_do_not_meet(database: Database, session: Session) -> None:
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.t AS FROM t")
@@ -81,6 +91,7 @@ def test_a_unique_index_without_the_shard_key_is_kept_until_it_is_dropped(
     assert error_of(session, f"CREATE UNIQUE INDEX i ON t ({columns})").sqlstate == "23505"
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
@@ -105,6 +116,7 @@ def test_an_index_goes_with_its_column(session: Session) -> None:
     assert rows(session, "FROM t ORDER BY ALL LIMIT 1") == [(0, "x")]
 
 
+@pytest.mark.internals
 def test_an_index_is_evaluated_alike_for_all_sessions(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:
         session.execute("CREATE TABLE d (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")

@@ -10,6 +10,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 KEYS = """SELECT table_name, constraint_name, constraint_text, constraint_column_names, referenced_table,
     referenced_column_names FROM duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY' ORDER BY ALL"""
 
@@ -33,6 +35,7 @@ def test_lists_tell_the_key(session: Session) -> None:
     ]
 
 
+@pytest.mark.internals
 def test_a_key_lasts(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:
         session = database.session()

@@ -11,6 +11,8 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows, tables_on_shards
 
+pytestmark = pytest.mark.sql
+
 
 def reopened(path: Path, before: list[str], query: str, reopen: bool) -> list[tuple[object, ...]]:
     """The answer of a query after these statements, and after closing and opening again if wanted."""
@@ -160,6 +162,7 @@ def test_an_error_changes_nothing(database: Database, session: Session, sql: str
     assert rows(session, "FROM v") == [(1,)]
 
 
+@pytest.mark.internals
 def test_what_cannot_be_saved_is_not_made(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

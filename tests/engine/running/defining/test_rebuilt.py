@@ -11,6 +11,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
+
 ASKED = """SELECT sql, comment FROM duckdb_tables() WHERE table_name = 't' UNION ALL
     SELECT sql, comment FROM duckdb_indexes() UNION ALL
     SELECT column_name, comment FROM duckdb_columns() WHERE comment IS NOT NULL"""
@@ -105,6 +107,7 @@ def test_what_the_rows_do_not_allow_changes_nothing(
     )
 
 
+@pytest.mark.internals
 def test_it_lasts(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
@@ -127,6 +130,7 @@ def test_a_unique_key_that_foreign_keys_need_stays(session: Session) -> None:
         assert error_of(session, f"ALTER TABLE p DROP CONSTRAINT {name}").sqlstate == "2BP01"
 
 
+@pytest.mark.internals
 def test_a_table_whose_foreign_key_duckdb_keeps_is_still_known_to_its_parent(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database:
         session = database.session()

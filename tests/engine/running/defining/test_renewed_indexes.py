@@ -11,6 +11,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 TABLE = "CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR) SHARD BY HASH (id)"
 NUMBER = "MACRO number(x) AS x::INT"
 

@@ -17,6 +17,8 @@ from duckraft.engine.gateway.sequence_blocks import BLOCK
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.sql
+
 SCRIPTS = [
     ["CREATE SEQUENCE s", "SELECT nextval('s'), nextval('s'), currval('s')", "SELECT nextval('main.S')"],
     [
@@ -217,6 +219,7 @@ def test_a_sequence_that_is_not_drawn_from_keeps_its_place(tmp_path: Path) -> No
             assert rows(found.session(), "SELECT nextval('s')") == [(2,)]
 
 
+@pytest.mark.internals
 def test_a_block_is_saved_once(database: Database, session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     saved: list[Catalog] = []
     amend = database.gateway.catalogs.amend
@@ -232,6 +235,7 @@ def test_a_block_is_saved_once(database: Database, session: Session, monkeypatch
     assert saved == [database.catalog]
 
 
+@pytest.mark.internals
 def test_what_cannot_be_reserved_is_not_given(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

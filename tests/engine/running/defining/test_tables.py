@@ -10,6 +10,8 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows, tables_on_shards
 
+pytestmark = pytest.mark.sql
+
 
 def test_a_table_has_what_its_text_says(session: Session) -> None:
     session.execute('CREATE TABLE "My T" ("k;1" INT PRIMARY KEY, v VARCHAR DEFAULT \'x\', CHECK ("k;1" > 0))')
@@ -66,7 +68,7 @@ def test_replacing_a_table_reads_the_old_one(database: Database, session: Sessio
     )
     assert rows(session, "SELECT count(*), min(a) FROM t") == [(5, 6)]
     assert tables_on_shards(database) == {"t"}
-    assert [table.name for table in database.catalog.tables.values()] == ["t"]
+    assert [*database.catalog.tables, *database.catalog.grouped] == [("main", "t")]
 
 
 @pytest.mark.parametrize(
@@ -119,6 +121,7 @@ def test_an_error_changes_nothing(database: Database, session: Session, sql: str
     assert rows(session, "SELECT count(*) FROM v") == [(10,)]
 
 
+@pytest.mark.internals
 def test_a_catalog_that_cannot_be_saved_leaves_no_table(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -14,6 +14,8 @@ from tests.differential.harness import Failure, Statement, ask_plain
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.sql
+
 SETUP = (
     "CREATE SCHEMA s",
     "CREATE TABLE t (id INTEGER, v INTEGER)",
@@ -27,10 +29,14 @@ SETUP = (
 LISTED = "SELECT * EXCLUDE (database_oid, schema_oid, trigger_oid) FROM duckdb_triggers() ORDER BY ALL"
 
 
-@pytest.fixture(autouse=True)
-def made(session: Session) -> None:
+def fill(session: Session) -> None:
     for sql in SETUP:
         session.execute(sql)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(
@@ -92,6 +98,7 @@ def test_system_tables_take_none(session: Session) -> None:
     assert error_of(session, sql).sqlstate == "42501"
 
 
+@pytest.mark.internals
 def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -103,6 +110,7 @@ def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
     assert rows(session, LISTED) == rows(session, "FROM s.log") == []
 
 
+@pytest.mark.internals
 def test_an_import_makes_them_behind_the_rows(session: Session, tmp_path: Path) -> None:
     session.execute("INSERT INTO t VALUES (1, 1)")
     session.execute("CREATE TRIGGER h AFTER INSERT ON t INSERT INTO s.log VALUES (0, length('*/; -- x'))")
@@ -119,6 +127,7 @@ def test_an_import_makes_them_behind_the_rows(session: Session, tmp_path: Path) 
     ]
 
 
+@pytest.mark.internals
 def test_they_stay_when_rows_get_another_place_but_not_in_groups(
     database: Database, session: Session
 ) -> None:

@@ -11,6 +11,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 COLUMNS = (
     "(id INT, club INT, mail VARCHAR UNIQUE, gone TIMESTAMPTZ,"
     " PRIMARY KEY (id), CONSTRAINT pair UNIQUE (mail, gone))"
@@ -21,10 +23,14 @@ KEYS = (
 )
 
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     session.execute(f"CREATE TABLE t {COLUMNS} SHARD BY HASH (club)")
     session.execute("INSERT INTO t VALUES (1, 1, 'a', NULL), (2, 2, 'B', NULL), (3, 3, 'b', now())")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def kept(database: Database) -> list[str]:
@@ -100,6 +106,7 @@ def test_what_cannot_be_changes_nothing(
     assert database.catalog.tables == before
 
 
+@pytest.mark.internals
 def test_they_come_back_from_an_export_that_duckdb_reads_too(
     database: Database, session: Session, tmp_path: Path
 ) -> None:

@@ -10,6 +10,8 @@ import pytest
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
+
 TABLE = "CREATE TABLE t AS SELECT i AS k, i % 3 AS g, 'v' || i AS v FROM range(60) r(i)"
 
 

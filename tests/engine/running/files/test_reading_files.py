@@ -11,6 +11,8 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import two_nodes
 
+pytestmark = pytest.mark.sql
+
 CSV = "id,name\n1,Ada\n2,Zoë\n"
 JSON = '[{"id": 1, "name": "Ada"}, {"id": 2, "name": "Zoë"}]'
 LINES = '{"id": 1, "name": "Ada"}\n{"id": 2, "name": "Zoë"}\n'
@@ -85,6 +87,7 @@ def test_the_column_with_names_of_files_has_those_that_were_given(session: Sessi
     assert rows(session, names.format("source", f"{tmp_path}/*.csv", "'source'")) == [(f"{tmp_path}/t.csv",)]
 
 
+@pytest.mark.internals
 def test_line_ends_of_several_systems_in_one_file(session: Session) -> None:
     Path("t.csv").write_bytes(b'id,name\r\n1,"a\r\nb"\r\n2,"c\nd"\n3,e\n')
     assert rows(session, "FROM 't.csv'") == [(1, "a\r\nb"), (2, "c\nd"), (3, "e")]
@@ -197,6 +200,7 @@ def test_a_wrong_name_of_an_encoding(session: Session) -> None:
     assert error_of(session, "FROM read_csv('t.csv', encoding = 'nosuch')").sqlstate == "22023"
 
 
+@pytest.mark.internals
 def test_an_error_names_the_users_file_and_copies_do_not_stay(session: Session) -> None:
     Path("t.csv").write_text("id,name\n1,Ada\nx,Bo\n\x1a")
     session.execute("CREATE TABLE t (id INTEGER, name VARCHAR)")

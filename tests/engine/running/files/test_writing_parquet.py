@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows
+
+pytestmark = pytest.mark.sql
 
 TABLE = """CREATE TABLE t AS SELECT 9007199254740993::HUGEINT AS h, [h] AS l, 5::HUGEINT AS small,
     INTERVAL '1 month 1 microsecond' AS i, INTERVAL '1 day' AS j, '01:02:03+05'::TIMETZ AS z"""

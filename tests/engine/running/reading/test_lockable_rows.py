@@ -12,13 +12,17 @@ from duckraft.engine.sql.locking import parse_row_locks
 from duckraft.engine.types import Parameters
 
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+def fill(session: Session) -> None:
     session.execute("CREATE TABLE jobs (id INTEGER PRIMARY KEY, state VARCHAR) SHARD BY HASH (id)")
     session.execute("CREATE TABLE steps (job INTEGER, day DATE, what VARCHAR) SHARD BY HASH (job, day)")
     session.execute("CREATE TABLE prices (cost DOUBLE) SHARD BY HASH (cost)")
     session.execute("CREATE TABLE words (word VARCHAR) REFERENCE")
     session.execute("CREATE VIEW open_jobs AS SELECT * FROM jobs WHERE state = 'new'")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def query_of(database: Database, sql: str, parameters: Parameters = None) -> LockingQuery:

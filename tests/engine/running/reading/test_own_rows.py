@@ -8,10 +8,13 @@ from pathlib import Path
 import duckdb
 import pytest
 
+from duckraft.engine.database import Database
 from duckraft.engine.gateway.connections.transactions import SessionTransactions
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
 from tests.engine.gateway.support import rows
+
+pytestmark = pytest.mark.sql
 
 TABLES = {
     "t": ("k BIGINT, g INTEGER, s VARCHAR", "SHARD BY HASH (k) SHARDS 3"),
@@ -63,13 +66,17 @@ def plain() -> duckdb.DuckDBPyConnection:
     return connection
 
 
-@pytest.fixture(autouse=True)
-def tables(session: Session) -> None:
+def fill(session: Session) -> None:
     """Tables on three shards, two shards and none, with a view and a macro over them."""
     for name, (columns, clause) in TABLES.items():
         session.execute(f"CREATE TABLE {name} ({columns}) {clause}")
     for sql in SETUP:
         session.execute(sql)
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def in_order(found: Sequence[Row]) -> list[Row]:
@@ -179,6 +186,7 @@ def test_a_result_stays_readable_while_the_transaction_changes_what_it_reads(ses
     assert len(first + result.fetchall()) == 10_000
 
 
+@pytest.mark.internals
 def test_others_see_nothing_of_it(session: Session) -> None:
     with session.database.session() as other:
         before = rows(other, "SELECT count(*), of_g(7) FROM v")
@@ -196,6 +204,7 @@ def test_an_error_has_the_position_of_the_users_text(session: Session) -> None:
     assert getattr(raised.value, "position", None) == 22
 
 
+@pytest.mark.internals
 def test_a_change_sees_no_half_of_what_others_commit_while_it_looks(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -13,14 +13,20 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Row
 from tests.engine.running.support import Beside, until
 
+pytestmark = pytest.mark.sql
+
 NEXT_JOB = "SELECT id FROM jobs WHERE state = 'new' ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED"
 
 
-@pytest.fixture(autouse=True)
-def jobs(session: Session) -> None:
+def fill(session: Session) -> None:
     session.execute("CREATE TABLE jobs (id INTEGER PRIMARY KEY, state VARCHAR) SHARD BY HASH (id)")
     for number in range(12):
         session.execute("INSERT INTO jobs VALUES (?, 'new')", [number])
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.fixture

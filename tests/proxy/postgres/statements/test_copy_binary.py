@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.clients.programs import package
-from tests.proxy.postgresql import is_installed, private_server
+from tests.proxy.postgresql import private_server
 
 from .client import Client
 
@@ -48,8 +48,6 @@ _VALUES = {
 @pytest.fixture(scope="module")
 def postgresql() -> Iterator[Any]:
     """A connection to a server of its own."""
-    if not is_installed():
-        pytest.skip("there is no PostgreSQL server")
     with (
         private_server(["fsync=off"]) as address,
         package("psycopg").connect(address, autocommit=True) as connection,

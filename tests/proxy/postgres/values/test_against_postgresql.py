@@ -15,7 +15,7 @@ from tests.proxy import postgresql
 from tests.proxy.postgres.values.cases import CASES
 from tests.proxy.postgres.values.test_rows import by_arrow, rows_of
 
-pytestmark = pytest.mark.skipif(not postgresql.is_installed(), reason="there is no PostgreSQL server")
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")

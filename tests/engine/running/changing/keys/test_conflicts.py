@@ -9,12 +9,18 @@ from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.sql
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+
+def fill(session: Session) -> None:
     """No shard has any key of it."""
     session.execute("CREATE TABLE t (a INT UNIQUE, b VARCHAR UNIQUE, n BIGINT)")
     session.execute("INSERT INTO t VALUES (1, 'x', 0)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 def test_a_row_that_is_left_out_keeps_no_other_away(session: Session) -> None:
@@ -32,6 +38,7 @@ def test_only_the_key_that_is_named_is_resolved(session: Session) -> None:
     assert rows(session, "FROM t ORDER BY a") == [(1, "x", 7), (2, None, 8)]
 
 
+@pytest.mark.internals
 def test_any_user_names_constraints_and_expressions(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE own (id INT PRIMARY KEY)")
     session.execute("CREATE UNIQUE INDEX folded ON t (lower(b))")
@@ -51,6 +58,7 @@ def test_any_user_names_constraints_and_expressions(database: Database, session:
     )
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("prefix", ["", "WITH unused AS (SELECT 1) "])
 def test_it_can_be_described_and_prepared(session: Session, prefix: str) -> None:
     sql = f"{prefix}INSERT INTO t (a, b) VALUES ($1, $2) ON CONFLICT (b) DO UPDATE SET n = n + $3 WHERE excluded.a > $4"

@@ -21,6 +21,8 @@ from duckraft.engine.running.changing.keys import actions, differences, keeping
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows
 
+pytestmark = pytest.mark.sql
+
 _STRATEGIES = (
     "SHARD BY HASH (id) SHARDS 3",
     "SHARD BY HASH (n) SHARDS 2",

@@ -9,13 +9,19 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.support import Beside, until
 
+pytestmark = pytest.mark.sql
+
 LOCKED = "SELECT kind, key FROM duckraft.locks WHERE mode = 'EXCLUSIVE' ORDER BY ALL"
 
 
-@pytest.fixture(autouse=True)
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     session.execute("CREATE TABLE p (id INT PRIMARY KEY, name VARCHAR UNIQUE, n INT)")
     session.execute("INSERT INTO p VALUES (1, 'one', 0), (2, 'two', 0)")
+
+
+@pytest.fixture
+def database(database_with) -> Database:
+    return database_with(fill)
 
 
 @pytest.mark.parametrize(
@@ -36,6 +42,7 @@ def test_rows_that_a_unique_key_names_are_locked_alone(
     assert rows(session, LOCKED) == locked
 
 
+@pytest.mark.internals
 def test_an_insert_that_waits_for_a_parent_keeps_no_cascade_waiting(
     database: Database, session: Session
 ) -> None:

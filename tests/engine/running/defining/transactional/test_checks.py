@@ -8,6 +8,8 @@ from duckraft.engine.database import Database
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.defining.transactional.migration import left_over, run
 
+pytestmark = pytest.mark.sql("embedded", "server")  # Distributed tables roll DDL back in another way.
+
 AT_NINE = ("CREATE TABLE t (a TIMESTAMPTZ CHECK (hour(a) = 9))", "INSERT INTO t VALUES ('2020-01-01 09:00')")
 
 

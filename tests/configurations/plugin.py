@@ -1,0 +1,137 @@
+"""Runs each test of SQL behaviour in all three configurations.
+
+    pytestmark = pytest.mark.sql                   # the file's tests that use `database` or `session`
+    @pytest.mark.sql("embedded", "distributed")    # only in these
+    @pytest.mark.internals                         # only embedded, on a database of its own
+
+The tests of a file share one database for each configuration (`deployment.py`). All embedded cases and a
+fixed sample of the others are in the quick tier. Known failures are listed in `expected_failures.toml`.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.running.grouped.definitions import tables
+from duckraft.engine.session import Session
+
+from .deployment import Configuration, Deployment, Fill
+from .expected_failures import kind_of
+from .groups import groups_for_every_table
+
+SAMPLE = 20
+"""One in so many cases of the server and distributed configurations is in the quick tier."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--configuration",
+        choices=[one.value for one in Configuration],
+        help="run all tests of SQL behaviour in this configuration, and no others",
+    )
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    mark = metafunc.definition.get_closest_marker("sql")
+    is_internal = metafunc.definition.get_closest_marker("internals") is not None
+    if mark is not None and not is_internal and "configuration" in metafunc.fixturenames:
+        metafunc.parametrize("configuration", [Configuration(name) for name in mark.args or Configuration])
+
+
+def configuration_of(item: pytest.Item) -> Configuration | None:
+    """None for a test that is not one of SQL behaviour."""
+    return item.callspec.params.get("configuration") if hasattr(item, "callspec") else None
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    configuration = configuration_of(item)
+    if configuration in (None, Configuration.EMBEDDED):
+        return
+    if zlib.crc32(item.nodeid.encode()) % SAMPLE:
+        item.add_marker("slow")
+    item.add_marker("timed")
+    if configuration is Configuration.DISTRIBUTED and (kind := kind_of(item.nodeid)) is not None:
+        item.add_marker(pytest.mark.xfail(reason=kind.name, strict=kind.strict, run=kind.run))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if (wanted := config.getoption("--configuration")) is not None:
+        config.hook.pytest_deselected(items=[item for item in items if configuration_of(item) != wanted])
+        items[:] = [item for item in items if configuration_of(item) == wanted]
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    kinds = Counter(
+        report.wasxfail.removeprefix("[NOTRUN] ") for report in terminalreporter.stats.get("xfailed", ())
+    )
+    if kinds and config.getoption("--configuration") is not None:
+        terminalreporter.section("expected failures by kind")
+        for kind, count in kinds.most_common():
+            terminalreporter.line(f"{count:5} {kind}")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _every_table_distributed() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(tables, "groups_for", groups_for_every_table)
+        yield
+
+
+@pytest.fixture
+def configuration() -> Configuration | None:
+    """None unless the mark `sql` parametrizes it."""
+    return None
+
+
+@pytest.fixture(scope="module")
+def _spare() -> Iterator[dict[tuple[Configuration, Fill | None], Deployment]]:
+    """The databases that earlier tests of the file have left."""
+    spare = {}
+    yield spare
+    for deployment in spare.values():
+        deployment.close()
+
+
+@pytest.fixture
+def database_with(
+    request: pytest.FixtureRequest, configuration: Configuration | None, _spare: dict
+) -> Iterator[Callable[[Fill | None], Database]]:
+    """Gives a database as a function fills it. That runs again only after a test that has changed something."""
+    is_internal = request.node.get_closest_marker("internals") is not None
+    with ExitStack() as stack:
+
+        def release(key: tuple, deployment: Deployment) -> None:
+            if key not in _spare and deployment.recycle():
+                _spare[key] = deployment
+            else:
+                deployment.close()
+
+        def acquire(fill: Fill | None) -> Database:
+            key = (configuration or Configuration.EMBEDDED, fill)
+            if is_internal or (configuration, fill) == (None, None):
+                deployment = stack.enter_context(closing(Deployment(*key)))
+            else:
+                deployment = _spare.pop(key, None) or Deployment(*key)
+                stack.callback(release, key, deployment)
+            deployment.prepare()
+            return deployment.database
+
+        yield acquire
+
+
+@pytest.fixture
+def database(database_with: Callable[[Fill | None], Database]) -> Database:
+    """An empty database in memory with three shards. Only tests with the mark `sql` share one."""
+    return database_with(None)
+
+
+@pytest.fixture
+def session(database: Database) -> Session:
+    """A session on it."""
+    return database.session()

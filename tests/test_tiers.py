@@ -1,0 +1,68 @@
+"""The tiers divide the suite: each test runs in exactly one."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parent.parent
+
+SUITE = """
+import pytest
+from tests.clients.programs import program
+
+def test_plain(): ...
+
+@pytest.mark.slow
+def test_marked():
+    program("sh")
+
+def test_unmarked():
+    program("sh")
+
+@pytest.mark.quick_cases(2)
+@pytest.mark.parametrize("number", range(5))
+def test_matrix(number): ...
+"""
+
+
+def outcomes(folder: Path, *arguments: str) -> dict[str, str]:
+    """Of the tests of SUITE that run."""
+    (folder / "test_suite.py").write_text(SUITE)
+    paths = os.pathsep.join([str(ROOT), str(ROOT / "tests" / "_importroot")])
+    done = subprocess.run(
+        [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-p",
+            "tests.configurations.plugin",
+            "-p",
+            "tests.tiers",
+            "-rA",
+            *arguments,
+        ],
+        cwd=folder,
+        env={**os.environ, "PYTHONPATH": paths, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
+        capture_output=True,
+        text=True,
+    )
+    lines = [line.split() for line in done.stdout.splitlines() if line.startswith(("PASSED ", "FAILED "))]
+    return {words[1].partition("::")[2]: words[0] for words in lines}
+
+
+@pytest.mark.slow
+def test_each_test_is_in_one_tier_and_only_slow_ones_get_programs(tmp_path: Path) -> None:
+    quick, slow = outcomes(tmp_path), outcomes(tmp_path, "--tier=slow")
+    assert outcomes(tmp_path, "--tier=all") == quick | slow
+    assert (len(quick), len(slow), len(quick | slow)) == (4, 4, 8)
+    assert (quick["test_plain"], quick["test_unmarked"], slow["test_marked"]) == (
+        "PASSED",
+        "FAILED",
+        "PASSED",
+    )
+    assert outcomes(tmp_path, "test_suite.py::test_marked") == {"test_marked": "PASSED"}

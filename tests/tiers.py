@@ -1,0 +1,82 @@
+"""The two tiers of the suite, and the option `--tier` that selects one.
+
+    @pytest.mark.slow              # a real program, a cluster of processes, a long run of faults
+    @pytest.mark.quick_cases(3)    # a large matrix: three fixed cases are quick, the others slow
+
+Promises: every test is in exactly one tier, and a test of the quick tier fails if it asks for an external program.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import zlib
+from collections import defaultdict
+from collections.abc import Iterator
+
+import pytest
+
+from tests.clients import programs
+
+QUICK, SLOW, ALL = "quick", "slow", "all"
+
+SLOW_FOLDERS = ("tests/clients/", "tests/cluster/")
+"""Their tests are slow unless they have the mark `quick`."""
+
+_MEMORY, _ROOM_BYTES = "/dev/shm", 4 << 30
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--tier",
+        choices=(QUICK, SLOW, ALL),
+        help="default: quick; all with --configuration, or for tests that are named as FILE::TEST",
+    )
+
+
+def selected_tier(config: pytest.Config) -> str:
+    is_specific = config.getoption("--configuration") or all("::" in argument for argument in config.args)
+    return config.getoption("--tier") or (ALL if is_specific else QUICK)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """The quick tier keeps its files in memory where there is room, so it does not wait for fsync."""
+    if (
+        selected_tier(config) == QUICK
+        and os.access(_MEMORY, os.W_OK)
+        and shutil.disk_usage(_MEMORY).free > _ROOM_BYTES
+    ):
+        os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", _MEMORY)
+
+
+def pytest_report_header(config: pytest.Config) -> str:
+    return f"tier: {selected_tier(config)} (--tier {QUICK}, {SLOW} or {ALL})"
+
+
+@pytest.hookimpl(tryfirst=True)  # Before -m and -k look at the marks.
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    matrices: dict[str, list[pytest.Item]] = defaultdict(list)
+    for item in items:
+        if item.nodeid.startswith(SLOW_FOLDERS) and not item.get_closest_marker(QUICK):
+            item.add_marker(SLOW)
+        elif item.get_closest_marker("quick_cases") and not is_slow(item):
+            matrices[item.nodeid.partition("[")[0]].append(item)
+    for cases in matrices.values():
+        (count,) = cases[0].get_closest_marker("quick_cases").args
+        # By a hash, since every nth case of a product of parameters may have the same value of one.
+        for item in sorted(cases, key=lambda case: zlib.crc32(case.nodeid.encode()))[count:]:
+            item.add_marker(SLOW)
+    if (tier := selected_tier(config)) != ALL:
+        config.hook.pytest_deselected(items=[item for item in items if is_slow(item) != (tier == SLOW)])
+        items[:] = [item for item in items if is_slow(item) == (tier == SLOW)]
+
+
+def is_slow(item: pytest.Item) -> bool:
+    return item.get_closest_marker(SLOW) is not None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(programs, "are_allowed", is_slow(item))
+        return (yield)
