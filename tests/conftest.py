@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import gc
 import os
 from pathlib import Path
 
 import pytest
 from hypothesis import settings
 
-pytest_plugins = ["tests.configurations.plugin", "tests.tiers"]
+pytest_plugins = ["tests.configurations.plugin", "tests.tiers", "tests.workers"]
 
 # Each of the many processes that tests start would compile every module again: for a node, that is half of its start.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+# Importing NumPy would start threads that spin for a while, in each of these processes.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 # Other workers compete for the processors, so the time one example takes says nothing. Failures print how to replay.
 settings.register_profile("duckraft", deadline=None, print_blob=True)
@@ -51,20 +52,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("timed")
         if HAS_SECOND_TRY and item.get_closest_marker("timed") is not None:
             item.add_marker(pytest.mark.flaky(reruns=1))
-
-
-def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """One for each CPU that this process may use; none for a single file, which would keep only one busy."""
-    is_one_file = (
-        len({argument.partition("::")[0] for argument in config.args}) == 1 and ".py" in config.args[0]
-    )
-    return 0 if is_one_file else len(os.sched_getaffinity(0))
-
-
-def pytest_collection_finish() -> None:
-    """Keep the garbage collector from walking all modules and collected tests again and again."""
-    gc.collect()
-    gc.freeze()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -24,6 +24,11 @@ def test_marked():
 def test_unmarked():
     program("sh")
 
+@pytest.mark.slow
+class TestSlow:
+    @pytest.mark.quick
+    def test_exception(self): ...
+
 @pytest.mark.quick_cases(2)
 @pytest.mark.parametrize("number", range(5))
 def test_matrix(number): ...
@@ -59,7 +64,7 @@ def outcomes(folder: Path, *arguments: str) -> dict[str, str]:
 def test_each_test_is_in_one_tier_and_only_slow_ones_get_programs(tmp_path: Path) -> None:
     quick, slow = outcomes(tmp_path), outcomes(tmp_path, "--tier=slow")
     assert outcomes(tmp_path, "--tier=all") == quick | slow
-    assert (len(quick), len(slow), len(quick | slow)) == (4, 4, 8)
+    assert (len(quick), len(slow), len(quick | slow)) == (5, 4, 9)
     assert (quick["test_plain"], quick["test_unmarked"], slow["test_marked"]) == (
         "PASSED",
         "FAILED",

@@ -1,6 +1,7 @@
 """The two tiers of the suite, and the option `--tier` that selects one.
 
     @pytest.mark.slow              # a real program, a cluster of processes, a long run of faults
+    @pytest.mark.quick             # an exception in a slow file or folder
     @pytest.mark.quick_cases(3)    # a large matrix: three fixed cases are quick, the others slow
 
 Promises: every test is in exactly one tier, and a test of the quick tier fails if it asks for an external program.
@@ -21,7 +22,6 @@ from tests.clients import programs
 QUICK, SLOW, ALL = "quick", "slow", "all"
 
 SLOW_FOLDERS = ("tests/clients/", "tests/cluster/")
-"""Their tests are slow unless they have the mark `quick`."""
 
 _MEMORY, _ROOM_BYTES = "/dev/shm", 4 << 30
 
@@ -53,26 +53,26 @@ def pytest_report_header(config: pytest.Config) -> str:
     return f"tier: {selected_tier(config)} (--tier {QUICK}, {SLOW} or {ALL})"
 
 
-@pytest.hookimpl(tryfirst=True)  # Before -m and -k look at the marks.
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     matrices: dict[str, list[pytest.Item]] = defaultdict(list)
     for item in items:
-        if item.nodeid.startswith(SLOW_FOLDERS) and not item.get_closest_marker(QUICK):
+        if item.nodeid.startswith(SLOW_FOLDERS):
             item.add_marker(SLOW)
-        elif item.get_closest_marker("quick_cases") and not is_slow(item):
+        if item.get_closest_marker("quick_cases") and not is_slow(item):
             matrices[item.nodeid.partition("[")[0]].append(item)
     for cases in matrices.values():
         (count,) = cases[0].get_closest_marker("quick_cases").args
         # By a hash, since every nth case of a product of parameters may have the same value of one.
         for item in sorted(cases, key=lambda case: zlib.crc32(case.nodeid.encode()))[count:]:
-            item.add_marker(SLOW)
+            item.add_marker(SLOW, append=False)
     if (tier := selected_tier(config)) != ALL:
         config.hook.pytest_deselected(items=[item for item in items if is_slow(item) != (tier == SLOW)])
         items[:] = [item for item in items if is_slow(item) == (tier == SLOW)]
 
 
 def is_slow(item: pytest.Item) -> bool:
-    return item.get_closest_marker(SLOW) is not None
+    """The mark that is closest to the test decides."""
+    return next((mark.name for mark in item.iter_markers() if mark.name in (QUICK, SLOW)), QUICK) == SLOW
 
 
 @pytest.hookimpl(wrapper=True)

@@ -34,7 +34,8 @@ def test_into_groups_and_back_without_an_error(tmp_path: Path) -> None:
             ):
                 assert client.execute(sql).fetchone()[1] == "ledger"
         assert (sessions.errors, sessions.check(first), cluster.bugs()) == ({}, [], [])
-        assert second.ask("SELECT count(*) FROM duckraft.shards WHERE rows > 2000") == [(2,)]
+        # A group that is too busy to answer at once shows no count.
+        until(lambda: second.ask("SELECT count(*) FROM duckraft.shards WHERE rows > 2000") == [(2,)])
 
 
 def test_the_next_primary_finishes_a_task(tmp_path: Path) -> None:

@@ -14,13 +14,14 @@ from enum import StrEnum
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.running.changing.dealt import Turns
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.gateway.support import contents
+from tests.engine.gateway.support import contents, tables_on_shards
 from tests.engine.running.support import until
 from tests.proxy.serving import serving
 
@@ -74,7 +75,8 @@ class Deployment:
     def __init__(self, configuration: Configuration, fill: Fill | None = None) -> None:
         self._fill = fill
         with ExitStack() as stack:
-            self.engine = stack.enter_context(Database.open(shards=_SHARDS, threads=2))
+            threads = 2 if configuration is Configuration.EMBEDDED else 1  # One is cheaper on small tables.
+            self.engine = stack.enter_context(Database.open(shards=_SHARDS, threads=threads))
             self.database: Database | ServedDatabase = self.engine
             if configuration is Configuration.SERVER:
                 with self.engine.session() as session:
@@ -97,6 +99,9 @@ class Deployment:
             with self.database.session() as session:
                 self._fill(session)
             self._filled = _Snapshot(self.engine)
+        for one in with_groups(self.engine):
+            # The round robin remembers tables by name, and decides the order and the rowids of their rows.
+            one.gateway.shared(Turns)._dealt.clear()
 
     def recycle(self) -> bool:
         """End all sessions, and empty the database if it was changed. Returns whether another test can use it."""
@@ -107,7 +112,7 @@ class Deployment:
         if _schema(self.engine) != self._empty and self.engine.catalog.access.roles == self._roles:
             with suppress(Error), self.engine.session() as session:
                 _drop_all(session)
-        return _schema(self.engine) == self._empty
+        return _schema(self.engine) == self._empty and not _has_leftovers(self.engine)
 
     def close(self) -> None:
         self._end_sessions()
@@ -146,6 +151,17 @@ def _schema(database: Database) -> tuple[object, ...]:
     extra_shards = tuple(shard for shard in catalog.shards if shard.number >= catalog.default_shards)
     settings = gateway.settings_version, gateway.own_settings, gateway.has_foreign_functions
     return replace(catalog, version=0, shards=extra_shards), settings
+
+
+def _has_leftovers(database: Database) -> bool:
+    """Whether DuckDB has a view or a table that the empty catalog does not know, as a faulty statement may leave."""
+    with database.gateway.asking(about_rows=False) as connection:
+        views = duck.rows(
+            connection,
+            "SELECT 1 FROM system.main.duckdb_views()"
+            " WHERE database_name = 'memory' AND schema_name = 'main' AND NOT internal",
+        )
+    return bool(views or tables_on_shards(database))
 
 
 class _Snapshot:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import zlib
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, closing
 
 import pytest
@@ -27,6 +27,8 @@ from .groups import groups_for_every_table
 
 SAMPLE = 20
 """One in so many cases of the server and distributed configurations is in the quick tier."""
+
+_HAS_FAILED = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -64,6 +66,14 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if (wanted := config.getoption("--configuration")) is not None:
         config.hook.pytest_deselected(items=[item for item in items if configuration_of(item) != wanted])
         items[:] = [item for item in items if configuration_of(item) == wanted]
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """A database is not used again after an unexpected failure, which would then spread to other tests."""
+    report = yield
+    item.stash[_HAS_FAILED] = report.failed
+    return report
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
@@ -107,7 +117,7 @@ def database_with(
     with ExitStack() as stack:
 
         def release(key: tuple, deployment: Deployment) -> None:
-            if key not in _spare and deployment.recycle():
+            if key not in _spare and not request.node.stash.get(_HAS_FAILED, False) and deployment.recycle():
                 _spare[key] = deployment
             else:
                 deployment.close()

@@ -15,7 +15,7 @@ from duckraft.engine.archive.s3_store import Address, S3Store
 from duckraft.engine.errors import DataError, InternalError, OperationalError
 
 
-@pytest.fixture(params=["directory", pytest.param("s3", marks=pytest.mark.timed)])
+@pytest.fixture(params=["directory", pytest.param("s3", marks=[pytest.mark.slow, pytest.mark.timed])])
 def store(request: pytest.FixtureRequest, tmp_path: Path) -> Store:
     if request.param == "directory":
         return DirectoryStore(tmp_path / "in" / "here")

@@ -13,7 +13,7 @@ from tests.engine.coordination.subjects import SUBJECTS, Subject
 _numbers = itertools.count(1)
 
 
-@pytest.fixture(scope="module", params=[*SUBJECTS])
+@pytest.fixture(scope="module", params=[pytest.param(name, marks=pytest.mark.slow) if name == "etcd" else name for name in SUBJECTS])
 def subject(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Subject]:
     """Each store in turn."""
     with SUBJECTS[request.param](tmp_path_factory.mktemp(request.param)) as subject:

@@ -14,6 +14,7 @@ import pytest
 
 from duckraft.engine.coordination import kept_lease
 from duckraft.engine.errors import OperationalError
+from tests.engine.damage import content
 from duckraft.engine.raft.membership import Change, ChangeKind
 from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import journal, replica
@@ -140,10 +141,17 @@ def test_who_is_interrupted_while_it_becomes_a_member_becomes_one_the_next_time(
     assert comes_true(lambda: voters(first) == first.data.journal.driver.status().membership.voters == {1, 2})
 
 
+def copy_whole(source: Path, target: Path) -> bool:
+    """Copy the directory of a running node. Returns False if it wrote to a log meanwhile, which tears the copy."""
+    shutil.rmtree(target, ignore_errors=True)
+    shutil.copytree(source, target)
+    return content(source) == content(target)
+
+
 def test_a_copy_of_a_nodes_directory_is_refused_while_the_node_runs(nodes: Nodes, tmp_path: Path) -> None:
     """Wherever it is to listen."""
     nodes.start("n1")
-    shutil.copytree(nodes.path / "n1", tmp_path / "copy")
+    assert comes_true(lambda: copy_whole(nodes.path / "n1", tmp_path / "copy"))
     options = MemberOptions("n1", tmp_path / "copy", listen="127.0.0.1:0", secret_file=nodes.path / "secret")
     with ExitStack() as running, pytest.raises(OperationalError, match="with another copy"):
         ClusterMember(options, running, failed=lambda _: None)

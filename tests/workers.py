@@ -1,0 +1,47 @@
+"""How tests are divided among the workers of pytest-xdist.
+
+A file's tests run on one worker, since they share databases and servers. So do all tests of `tests/cluster`: two
+clusters at a time would starve each other until their nodes time out.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+
+import pytest
+from xdist.scheduler import LoadFileScheduling
+
+from .tiers import QUICK, selected_tier
+
+_CLUSTERS = "tests/cluster/"
+_MOST_WORKERS = 8
+
+
+class _Scheduling(LoadFileScheduling):
+    def _split_scope(self, nodeid: str) -> str:
+        return _CLUSTERS if nodeid.startswith(_CLUSTERS) else super()._split_scope(nodeid)
+
+
+def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> LoadFileScheduling:
+    return _Scheduling(config, log)
+
+
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    """One for each CPU, and one more for the slow tier, whose tests often wait. None for a single file."""
+    files = {argument.partition("::")[0] for argument in config.args}
+    if len(files) == 1 and files.pop().endswith(".py"):
+        return 0
+    return min(len(os.sched_getaffinity(0)) + (selected_tier(config) != QUICK), _MOST_WORKERS)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """The longest unit of work starts first. Everything else keeps its random order."""
+    items.sort(key=lambda item: not item.nodeid.startswith(_CLUSTERS))
+
+
+def pytest_collection_finish() -> None:
+    """Keep the garbage collector from walking all modules and collected tests again and again."""
+    gc.collect()
+    gc.freeze()
