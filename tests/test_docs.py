@@ -102,6 +102,7 @@ def as_it_runs(page: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]
     return _BLOCK.sub(renewed, page)
 
 
+@pytest.mark.quick_cases(3)
 @pytest.mark.parametrize("name", WITH_SQL)
 def test_the_sql_of_a_page_does_what_the_page_says(
     name: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]
@@ -130,6 +131,7 @@ def test_a_block_that_does_something_else_is_found(
         run_block(shell, block, capsys)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", [PYTHON_PAGE, page_named("dataframes.md")], ids=lambda page: page.name)
 def test_the_python_of_the_reference_runs(
     page: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -47,6 +47,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/test_full_disk.py",
     "tests/engine/test_notices.py",
     "tests/engine/test_placements.py",
+    "tests/engine/replication/test_applying.py",
     "tests/engine/replication/test_lost_updates.py",
     "tests/engine/storage/test_log_crashes.py",
     "tests/engine/test_upgrade.py",
@@ -321,6 +322,7 @@ RULES: list[tuple[Rule, list[File]]] = [
 ]
 
 
+@pytest.mark.quick_cases(7)
 @pytest.mark.parametrize(("rule", "files"), [pytest.param(*each, id=each[0].__name__) for each in RULES])
 def test_no_file_breaks_the_rule(rule: Rule, files: list[File]) -> None:
     assert files

@@ -7,6 +7,7 @@ import pytest
 from . import reads
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rounds", "kills"), [(3, False), (1, True)])
 def test_clients_that_only_read_get_no_error_when_the_primary_changes(
     capsys: pytest.CaptureFixture[str], rounds: int, kills: bool

@@ -36,6 +36,7 @@ def test_a_row_is_written_in_the_place_of_the_one_before(tmp_path: Path) -> None
     assert file.read_text() == old.replace("old load", "new")
 
 
+@pytest.mark.slow
 def test_another_product_is_measured_and_its_failure_ends_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -6,6 +6,8 @@ import pytest
 
 from tests.bench import stream
 
+pytestmark = pytest.mark.slow
+
 
 def test_every_way_reads_all_rows_in_a_process_of_its_own(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

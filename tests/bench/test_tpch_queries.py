@@ -51,6 +51,7 @@ def session(request: pytest.FixtureRequest, files: Path) -> Iterator[Session]:
         yield session
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", data.QUERY_NUMBERS)
 def test_the_sharded_database_answers_as_plain_duckdb(
     number: int, plain: duckdb.DuckDBPyConnection, session: Session

@@ -26,6 +26,7 @@ def test_a_file_runs_whole(path: Path, tmp_path: Path, database: Database) -> No
     check(path, first_difference(path, tmp_path, database=database))
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("path", list(filter(restarts, FILES)), ids=lambda path: path.stem)
 def test_a_file_with_restarts_runs_whole(path: Path, tmp_path: Path) -> None:
     check(path, first_difference(path, tmp_path))

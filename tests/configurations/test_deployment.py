@@ -20,6 +20,7 @@ def fill(session: Session) -> None:
     session.execute("INSERT INTO t FROM range(100)")
 
 
+@pytest.mark.slow
 def test_a_server_is_reached_over_a_socket() -> None:
     with closing(Deployment(Configuration.SERVER)) as deployment:
         session = deployment.database.session()
@@ -29,6 +30,7 @@ def test_a_server_is_reached_over_a_socket() -> None:
         ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clause", ["", "SHARD BY RANGE (k) (VALUES LESS THAN (50), MAXVALUE)", "REFERENCE"])
 def test_every_table_is_distributed_over_both_groups(clause: str) -> None:
     with closing(Deployment(Configuration.DISTRIBUTED)) as deployment:
@@ -40,6 +42,7 @@ def test_every_table_is_distributed_over_both_groups(clause: str) -> None:
         assert sum(map(len, contents(home).values())) == sum(counts)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("configuration", Configuration)
 def test_a_database_is_filled_again_only_after_a_change(configuration: Configuration) -> None:
     fills = []

@@ -135,6 +135,7 @@ class Pair:
         return Answer(columns, tuple(rows))
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("name", ["changes", "across"])
 @pytest.mark.parametrize(
     ("layout", "shards"),
@@ -160,6 +161,7 @@ def test_changes_leave_the_rows_that_one_duckdb_has(layout: str, shards: int, na
     assert not pair.refusals
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("layout", "shards"), [("hash", 3), ("directory", 8), ("reference", 1)])
 def test_every_type_and_every_form_of_text(layout: str, shards: int) -> None:
     place = f"{layout}, {shards} shards"
@@ -175,6 +177,7 @@ def test_every_type_and_every_form_of_text(layout: str, shards: int) -> None:
     assert not pair.refusals
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("seed", range(24))
 def test_generated_changes_leave_the_rows_that_one_duckdb_has(seed: int) -> None:
     assert run_generated(seed, 25) is None

@@ -17,6 +17,7 @@ SEEDS_IN_TRANSACTION = range(3, 6)
 STATEMENTS = 50
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_generated_statements_are_answered_as_by_one_duckdb(seed: int) -> None:
     tally, found = hunt(seed, statements=STATEMENTS)
@@ -27,6 +28,7 @@ def test_generated_statements_are_answered_as_by_one_duckdb(seed: int) -> None:
     assert tally.answers > STATEMENTS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS_IN_TRANSACTION)
 def test_generated_statements_are_answered_so_inside_a_transaction(seed: int) -> None:
     tally, found = hunt(seed, statements=STATEMENTS, in_transaction=True)
@@ -47,6 +49,7 @@ def test_one_seed_gives_the_same_statements_again() -> None:
     assert len({each.sql for each in made()}) > 190
 
 
+@pytest.mark.slow
 def test_statements_are_of_every_sort() -> None:
     random = Random(1)
     schema = make_schema(random)

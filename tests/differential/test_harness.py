@@ -53,6 +53,7 @@ def test_floating_point_values_may_differ_in_the_last_digits_also_inside_of_nest
     assert difference(one, far) is not None
 
 
+@pytest.mark.slow
 def test_a_wrong_answer_of_a_database_is_reported_with_all_that_is_needed_to_see_it_again() -> None:
     with closing(Sharded("hash, 3 shards, seed 5", 3)) as sharded:
         sharded.run(["CREATE TABLE t (k INTEGER) SHARD BY HASH (k)", "INSERT INTO t VALUES (1), (2), (3)"])
@@ -64,6 +65,7 @@ def test_a_wrong_answer_of_a_database_is_reported_with_all_that_is_needed_to_see
         assert part in str(found[-1])
 
 
+@pytest.mark.slow
 def test_every_layout_is_one_that_duckraft_takes() -> None:
     specs = [TableSpec(f"t{number}", "k INTEGER, j INTEGER", "k", ("1", "5", "9")) for number in range(6)]
     specs.append(TableSpec("pair", "k INTEGER, j INTEGER", "k, j", ("1, 1", "5, 2")))

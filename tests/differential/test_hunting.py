@@ -10,6 +10,8 @@ from .harness import Answer, Failure, Statement
 from .hunting import Round, hunt, is_ordered
 from .layouts import LAYOUTS
 
+pytestmark = pytest.mark.slow
+
 PLACES = (("hash", 3), ("range", 3))
 SEED = 3
 
@@ -55,6 +57,7 @@ def test_a_schema_that_cannot_be_loaded_is_a_finding() -> None:
     assert "no such layout" not in LAYOUTS
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("sql", "fixed"),
     [

@@ -185,6 +185,7 @@ def unlike(plain: duckdb.DuckDBPyConnection, sharded: Sharded, columns: str) -> 
     return []
 
 
+@pytest.mark.quick_cases(12)
 @pytest.mark.parametrize("clause", LAYOUTS)
 @pytest.mark.parametrize(("kind", "values"), types())
 def test_create_table_as_keeps_every_value(
@@ -196,6 +197,7 @@ def test_create_table_as_keeps_every_value(
     assert unlike(plain, sharded, "before, v, behind") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "values"), types())
 def test_a_key_of_any_type_finds_its_rows(
     kind: str, values: tuple[str, ...], plain: duckdb.DuckDBPyConnection, sharded: Sharded
@@ -230,6 +232,7 @@ def test_a_key_of_any_type_finds_its_rows(
     assert not found, "\n".join(found)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["INTEGER", "DOUBLE", "VARCHAR", "BLOB", "DATE", "TIMESTAMPTZ"])
 def test_rows_of_one_key_meet_in_whatever_type_it_was_written(
     kind: str, plain: duckdb.DuckDBPyConnection, sharded: Sharded
@@ -245,6 +248,7 @@ def test_rows_of_one_key_meet_in_whatever_type_it_was_written(
     assert difference(ask_plain(plain, groups), ask_sharded(sharded.session, groups)) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("road", ["INSERT … SELECT", "INSERT … VALUES", "parquet", "csv", "json"])
 @pytest.mark.parametrize("group", GROUPS)
 def test_every_road_gives_what_it_gives_on_one_duckdb(
@@ -278,6 +282,7 @@ def test_every_road_gives_what_it_gives_on_one_duckdb(
     assert unlike(plain, sharded, columns) == []
 
 
+@pytest.mark.slow
 def test_many_batches_arrive_whole(plain: duckdb.DuckDBPyConnection, sharded: Sharded) -> None:
     query = (
         "SELECT i::INTEGER AS id, CASE WHEN i % 7 <> 3 THEN 'text number ' || i END AS s, i % 5 AS g, i / 3 AS d,"

@@ -8,6 +8,8 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
+import pytest
+
 from tests.engine.replication.helping import Helping
 from tests.engine.replication.in_process import Members
 
@@ -18,6 +20,7 @@ SHARE = 8
 MISMATCHES_SHOWN = 8
 
 
+@pytest.mark.slow
 def test_queries_of_several_nodes_answer_as_one_duckdb(tmp_path: Path) -> None:
     with closing(connect_plain()) as plain, Members(tmp_path, count=2, shards=3) as members:
         load_plain(plain)

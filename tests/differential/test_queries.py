@@ -47,6 +47,7 @@ def test_a_query_is_answered_as_by_one_duckdb(number: int, asked: Asked, databas
     assert difference(expected, got, ordered=statement.ordered) is None, got
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("shards", SHARD_COUNTS)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_the_corpus_is_answered_as_by_one_duckdb(layout: str, shards: int, asked: Asked) -> None:
@@ -62,6 +63,7 @@ def test_the_corpus_is_answered_as_by_one_duckdb(layout: str, shards: int, asked
     assert not found, f"{len(found)} mismatches\n{shown}"
 
 
+@pytest.mark.slow
 def test_plain_duckdb_answers_every_statement_the_same_when_asked_again() -> None:
     """A statement whose answer is left open would fail at random."""
     with closing(connect_plain()) as plain, closing(connect_plain()) as other:

@@ -12,6 +12,7 @@ from .stepping.comparing import THEMES, Pair, hunt, shrink
 from .stepping.references import Step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("theme", THEMES)
 def test_a_script_does_what_it_does_on_the_reference(theme: str) -> None:
     tally, found = hunt(1, themes=(theme,), steps=50)
@@ -19,6 +20,7 @@ def test_a_script_does_what_it_does_on_the_reference(theme: str) -> None:
     assert tally.answers > tally.statements > 2 * tally.failed
 
 
+@pytest.mark.slow
 def test_a_trigger_that_does_not_fire_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(events, "has_triggers", lambda *_: False)
     script = (

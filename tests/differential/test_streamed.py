@@ -39,6 +39,7 @@ def asked() -> list[tuple[bool, Statement, Outcome]]:
         ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", PLACES)
 def test_streamed_plans_answer_as_one_duckdb(way: str, asked: list[tuple[bool, Statement, Outcome]]) -> None:
     turn = list(PLACES).index(way)
@@ -57,6 +58,7 @@ def test_every_streamed_way_has_its_place() -> None:
     assert list(PLACES) == [way for way in WAYS if WAYS[way].binding == "streamed"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "strategy", [JoinStrategy.BROADCAST, JoinStrategy.REPARTITION, JoinStrategy.REDUCTION]
 )

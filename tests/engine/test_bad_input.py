@@ -73,6 +73,7 @@ def outcome(run: Session | duckdb.DuckDBPyConnection, sql: str) -> object:
     return rows if sql.lstrip(" ;").startswith(("SELECT", "WITH")) else "done"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STATEMENTS)
 def test_the_answer_is_duckdbs(session: Session, name: str) -> None:
     plain = duckdb.connect()

@@ -77,6 +77,7 @@ def _error(session: Session, sql: str) -> Error | None:
     return None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", _STATEMENTS)
 def test_a_statement_is_cancelled_at_any_moment(full: Session, tmp_path: Path, name: str) -> None:
     delays = random.Random(name)
@@ -96,6 +97,7 @@ def test_a_statement_is_cancelled_at_any_moment(full: Session, tmp_path: Path, n
     assert rows(full, "SELECT count(*) FROM t WHERE i < 0") == [(4,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["routed", "split", "sorted", "insert", "create", "moves"])
 def test_time_that_is_up_ends_a_statement(full: Session, tmp_path: Path, name: str) -> None:
     before = _state(full)
@@ -148,6 +150,7 @@ def test_a_cancel_between_two_fetches_ends_the_rows(session: Session) -> None:
     assert rows(session, "SELECT 42") == [(42,)]
 
 
+@pytest.mark.slow
 def test_a_cancel_spares_results_that_were_set_aside(session: Session) -> None:
     first = session.execute("FROM range(1000000)")
     first.fetchone()
@@ -174,6 +177,7 @@ def test_whoever_waits_for_a_writer_can_be_cancelled(database: Database, session
     assert rows(session, "SELECT count(*) FROM t") == [(0,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("binding", ["attached", "streamed"])
 def test_every_fragment_stops(full: Session, binding: str) -> None:
     full.context.binding = binding
@@ -205,6 +209,7 @@ def test_a_query_that_needs_too_much_memory_gives_it_back(small: Session) -> Non
     assert rows(small, "SELECT count(*) FROM t") == [(100_000,)]
 
 
+@pytest.mark.slow
 def test_a_query_that_needs_too_much_disk_gives_it_back(small: Session) -> None:
     before_mb = _used_mb(small)
     small.execute("SET max_temp_directory_size = '1MB'")

@@ -22,6 +22,8 @@ from duckraft.engine.storage.log import ShardLog
 
 from .damage import error_of, make, refusal, run_python, values, values_in
 
+pytestmark = pytest.mark.slow
+
 BEFORE = {1: 0, 2: 0, 101: 0, 102: 0}
 AFTER = {1: 3, 2: 0, 101: 3, 102: 0}
 
@@ -106,6 +108,7 @@ def test_a_torn_tail_is_cut_off_and_all_that_was_acknowledged_is_there(path: Pat
     assert values_in(path) == AFTER | {1: 4}
 
 
+@pytest.mark.quick
 def test_a_tail_that_was_durable_is_not_taken_for_a_torn_one(path: Path) -> None:
     file = segment(path)
     data = file.read_bytes()
@@ -161,6 +164,7 @@ LOST: dict[str, tuple[Callable[[Path], object], type[Exception], str]] = {
 }
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("what", LOST)
 def test_what_is_lost_is_missed(path: Path, what: str) -> None:
     lose, kind, named = LOST[what]
@@ -185,6 +189,7 @@ def test_a_new_shard_whose_log_is_lost_is_missed_though_its_file_was_never_writt
     assert "logs/0000" in refusal(path).message
 
 
+@pytest.mark.quick
 def test_a_file_that_is_newer_than_its_log_is_refused(path: Path) -> None:
     copy = copy_of(path)
     with Database.open(path, threads=1) as database:
@@ -203,6 +208,7 @@ def test_a_file_that_is_older_than_its_log_is_brought_up_to_it(path: Path) -> No
     assert values_in(path) == AFTER
 
 
+@pytest.mark.quick
 def test_a_file_for_which_the_log_has_not_everything_is_refused(path: Path) -> None:
     copy = copy_of(path)
     with Database.open(path, threads=1) as database:
@@ -235,6 +241,7 @@ def test_what_belongs_to_another_shard_is_refused(path: Path, kind: str) -> None
     assert first in refusal(path).message
 
 
+@pytest.mark.quick
 def test_a_catalog_that_does_not_know_a_shard_with_rows_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "db"
     make(path)
@@ -248,6 +255,7 @@ def test_a_catalog_that_does_not_know_a_shard_with_rows_is_refused(tmp_path: Pat
     assert "older than the log" in error.message
 
 
+@pytest.mark.quick
 def test_a_shard_file_that_another_program_has_changed_is_refused(path: Path) -> None:
     program = (
         "import duckdb, os, sys\nc = duckdb.connect()\nc.execute(f\"ATTACH '{sys.argv[1]}' AS s\")\n"

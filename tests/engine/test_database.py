@@ -27,6 +27,7 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 def test_a_database_without_tables_imports_no_heavy_module() -> None:
     heavy = ["sqlglot", "pyarrow", "numpy", "duckdb"]
     heavy += [f"duckraft.engine.{name}" for name in ("planner.plan", "sharding", "transactions.protocol")]
@@ -38,6 +39,7 @@ def test_a_database_without_tables_imports_no_heavy_module() -> None:
     assert (done.stdout, done.stderr) == ("[]\n", "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "script",
     [

@@ -44,6 +44,7 @@ def test_the_module_says_what_it_is() -> None:
     assert not issubclass(dbapi.InterfaceError, dbapi.DatabaseError)
 
 
+@pytest.mark.slow
 def test_description_and_rowcount(connection: dbapi.Connection) -> None:
     assert connection.cursor().description is None
     assert connection.cursor().rowcount == -1
@@ -58,6 +59,7 @@ def test_description_and_rowcount(connection: dbapi.Connection) -> None:
     assert changed.rowcount == 2
 
 
+@pytest.mark.slow
 def test_fetching(connection: dbapi.Connection) -> None:
     cursor = connection.cursor()
     cursor.execute("SELECT k FROM t ORDER BY k")
@@ -75,6 +77,7 @@ def test_fetching(connection: dbapi.Connection) -> None:
         connection.cursor().fetchone()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sets", [[(10, "x")], [(10, "x"), (11, "y")]])
 def test_executemany_leaves_nothing_of_what_gives_rows(
     connection: dbapi.Connection, sets: list[tuple[int, str]]
@@ -136,6 +139,7 @@ def test_what_is_no_parameters_is_refused(connection: dbapi.Connection, paramete
         cursor.executemany("INSERT INTO t VALUES (?, ?)", None)  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sql", [None, b"SELECT 1", 7])
 def test_what_is_no_statement_is_refused_and_harms_nothing(connection: dbapi.Connection, sql: Any) -> None:
     with pytest.raises(dbapi.ProgrammingError, match="a statement is a str"):
@@ -152,6 +156,7 @@ def test_the_path_of_a_database_in_memory(tmp_path: Path, monkeypatch: pytest.Mo
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_errors_have_the_standard_classes(connection: dbapi.Connection) -> None:
     for sql, kind in (
         ("INSERT INTO t VALUES (1, 'again')", dbapi.IntegrityError),
@@ -164,6 +169,7 @@ def test_errors_have_the_standard_classes(connection: dbapi.Connection) -> None:
         assert isinstance(caught.value, dbapi.DatabaseError)
 
 
+@pytest.mark.slow
 def test_cursors_share_the_transaction_of_their_connection(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db") as connection, connection.duplicate() as other:
         connection.execute("CREATE TABLE t (a INTEGER)")
@@ -179,6 +185,7 @@ def test_cursors_share_the_transaction_of_their_connection(tmp_path: Path) -> No
         assert connection.execute("FROM t").fetchall() == [(1,)]
 
 
+@pytest.mark.slow
 def test_without_a_transaction_there_is_nothing_to_commit_or_to_undo(connection: dbapi.Connection) -> None:
     connection.execute("INSERT INTO t VALUES (4, 'd')")
     connection.commit()
@@ -202,6 +209,7 @@ def test_without_autocommit_the_first_statement_begins_a_transaction(connection:
     assert not connection.in_transaction
 
 
+@pytest.mark.slow
 def test_definitions_end_a_transaction_that_has_only_read(connection: dbapi.Connection) -> None:
     connection.autocommit = False
     connection.execute("SELECT count(*) FROM t").fetchall()
@@ -214,6 +222,7 @@ def test_definitions_end_a_transaction_that_has_only_read(connection: dbapi.Conn
     assert connection.execute("SELECT count(*) FROM u").fetchone() == (0,)
 
 
+@pytest.mark.slow
 def test_a_block_commits_unless_it_raises(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db", autocommit=False) as connection:
         connection.execute("CREATE TABLE t (a INTEGER)")
@@ -230,6 +239,7 @@ def test_a_block_commits_unless_it_raises(tmp_path: Path) -> None:
         assert connection.execute("FROM t").fetchall() == [(1,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "sets",
     [
@@ -268,6 +278,7 @@ def test_the_error_of_a_set_is_told_although_those_before_it_went_well(connectio
     assert connection.execute("SELECT count(*) FROM t").fetchall() == [(3,)]
 
 
+@pytest.mark.slow
 def test_threads_that_share_a_connection_get_their_own_rows(connection: dbapi.Connection) -> None:
     wrong: list[object] = []
 
@@ -311,6 +322,7 @@ def test_values_are_made_of_what_the_standard_says() -> None:
     assert dbapi.Binary(b"x") == b"x"
 
 
+@pytest.mark.slow
 def test_a_cursor_gives_arrow_and_frames(connection: dbapi.Connection) -> None:
     cursor = connection.cursor()
     assert cursor.execute("SELECT k FROM t ORDER BY k").fetch_arrow_table().to_pydict() == {"k": [1, 2, 3]}
@@ -348,6 +360,7 @@ def test_closed_objects_are_refused(connection: dbapi.Connection) -> None:
             call()
 
 
+@pytest.mark.slow
 def test_of_several_statements_the_last_takes_the_parameters_and_an_error_has_its_place() -> None:
     with duckraft.connect(shards=2) as connection:
         found = connection.execute("CREATE TABLE t AS SELECT 1 AS x; SELECT x + ? FROM t", [2])

@@ -13,6 +13,8 @@ from duckraft.engine.errors import Error
 
 from .damage import Disk, error_of, lose_last_entry, make, values, values_in
 
+pytestmark = pytest.mark.slow
+
 BEFORE = {1: 0, 2: 0, 101: 0, 102: 0}
 
 

@@ -10,6 +10,8 @@ import pytest
 
 import duckraft
 
+pytestmark = pytest.mark.slow
+
 _BEGINNING = """
 import datetime, decimal, uuid
 import duckraft

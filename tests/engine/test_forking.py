@@ -21,6 +21,8 @@ from duckraft.engine.errors import Error
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.serving import serving
 
+pytestmark = pytest.mark.slow
+
 PATIENCE_S = 60
 
 

@@ -194,11 +194,13 @@ def mounting() -> list[str]:
     return command
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", FULL)
 def test_a_full_disk(tmp_path: Path, what: str) -> None:
     run_python(SETUP + FULL[what], tmp_path, under=mounting())
 
 
+@pytest.mark.slow
 def test_a_read_only_disk(tmp_path: Path) -> None:
     make(tmp_path / "db")
     assert run_python(READ_ONLY, tmp_path, under=mounting()) == "42501\n42501\n"

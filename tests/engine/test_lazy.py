@@ -126,6 +126,7 @@ def test_a_process_that_has_not_used_a_class_unpickles_it(monkeypatch: pytest.Mo
     assert pickle.loads(pickled) == point(1, 4)
 
 
+@pytest.mark.slow
 def test_all_that_waits_in_the_modules_of_this_run_compiles() -> None:
     modules = [module for name, module in list(sys.modules.items()) if name.startswith("duckraft.")]
     values = [value for module in modules for value in list(vars(module).values())]

@@ -48,6 +48,7 @@ def running(database: Database) -> Iterator[Serving]:
         yield running
 
 
+@pytest.mark.slow
 def test_a_session_tells_what_succeeded_once(session: Session) -> None:
     session.execute("SELECT 1 AS tell")
     session.execute("SELECT 2")
@@ -71,6 +72,7 @@ def test_a_cursor_has_the_messages_of_its_last_statement() -> None:
         assert connection.messages == []
 
 
+@pytest.mark.slow
 def test_a_server_tells_a_client_of_the_line_protocol(running: Serving) -> None:
     with connect_remote(f"duckraft://ada@127.0.0.1:{running.port}") as remote, remote.session() as session:
         session.execute("CREATE TABLE tell (a INTEGER)")
@@ -81,6 +83,7 @@ def test_a_server_tells_a_client_of_the_line_protocol(running: Serving) -> None:
         assert session.take_notices() == []
 
 
+@pytest.mark.slow
 def test_notices_are_a_key_that_older_clients_pass_over(running: Serving) -> None:
     told = '"notices":[{"message":"it is late","sqlstate":"01000","hint":"Go home.","severity":"WARNING"}]'
     with socket.create_connection(("127.0.0.1", running.port), timeout=60) as client:
@@ -108,6 +111,7 @@ def test_the_shell_tells_them_beside_the_rows(
     remote.close()
 
 
+@pytest.mark.slow
 def test_a_node_passes_on_what_the_primary_tells() -> None:
     with two_nodes() as node, node.database.session() as session:
         session.execute("INSERT INTO t VALUES (4, 'tell')")

@@ -15,6 +15,8 @@ from duckraft.engine.running.defining import tables
 from duckraft.engine.session import Session
 from duckraft.engine.shards.names import table_on
 
+pytestmark = pytest.mark.slow
+
 TABLES = {
     "a": (
         "(k INTEGER PRIMARY KEY, v INTEGER, s VARCHAR)",

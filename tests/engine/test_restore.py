@@ -79,6 +79,7 @@ def rows_in(path: Path) -> list[tuple[int, int]]:
     return found
 
 
+@pytest.mark.slow
 def test_what_is_prepared_over_groups_ends_as_its_decider_says(played: Played, tmp_path: Path) -> None:
     name = "duckraft.1.East"
     played.run("", "BEGIN", "INSERT INTO t VALUES (2)", "PREPARE TRANSACTION 'of a user'")
@@ -106,6 +107,7 @@ def test_the_latest_moment_is_the_last_that_all_have_reached(played: Played, tmp
     assert done.time_us == ends["west"] < min(ends[""], ends["East"])
 
 
+@pytest.mark.slow
 def test_groups_go_up_to_a_transaction_however_long_the_home_was_idle(played: Played, tmp_path: Path) -> None:
     played.run("e", "INSERT INTO t VALUES (1)")
     played.run("", "BEGIN", "INSERT INTO t VALUES (1)", "COMMIT")

@@ -231,6 +231,7 @@ def test_what_is_no_text_harms_no_other_statement(session: Session) -> None:
     assert rows(session, "SELECT 1") == [(1,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("before", ["SELECT 1", "CREATE TEMP TABLE own (k INTEGER)", "BEGIN"])
 def test_questions_leave_the_rows_of_an_open_result(session: Session, before: str) -> None:

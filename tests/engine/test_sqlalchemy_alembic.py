@@ -89,6 +89,7 @@ def test_migrations_change_data_and_definitions(config: Config, url: str) -> Non
     engine.dispose()
 
 
+@pytest.mark.slow
 def test_one_that_fails_leaves_nothing(config: Config, url: str, tmp_path: Path) -> None:
     with (tmp_path / "versions/two.py").open("a") as migration:
         migration.write('    op.execute("DROP TABLE none")')

@@ -57,6 +57,7 @@ def engine(tmp_path: Path) -> Iterator[sa.Engine]:
     engine.dispose()
 
 
+@pytest.mark.slow
 def test_objects_come_back_as_they_were(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     with Session(engine) as session:
@@ -81,6 +82,7 @@ def test_objects_come_back_as_they_were(engine: sa.Engine) -> None:
     assert sa.inspect(engine).get_sequence_names() == []
 
 
+@pytest.mark.slow
 def test_tables_are_sharded_as_their_options_say(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     countries = sa.Table(
@@ -142,6 +144,7 @@ def test_reflection_finds_what_was_made(engine: sa.Engine) -> None:
         inspector.get_columns("nosuch")
 
 
+@pytest.mark.slow
 def test_a_reflected_table_can_be_made_again(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     reflected = sa.MetaData()
@@ -208,6 +211,7 @@ def test_statements_that_differ_in_duckdb(engine: sa.Engine) -> None:
         assert connection.execute(sa.select(sa.func.count()).where(t.c.name.ilike("N%"))).scalar() == 88
 
 
+@pytest.mark.slow
 def test_several_rows_in_one_insert(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     with engine.begin() as connection:
@@ -287,6 +291,7 @@ def test_transactions_and_isolation(engine: sa.Engine) -> None:
         assert connection.execute(sa.select(sa.func.count()).select_from(t)).scalar() == 2
 
 
+@pytest.mark.slow
 def test_connections_in_memory_share_a_database() -> None:
     engine = sa.create_engine("duckraft://")
     with engine.begin() as connection:
@@ -296,6 +301,7 @@ def test_connections_in_memory_share_a_database() -> None:
     engine.dispose()
 
 
+@pytest.mark.slow
 def test_the_directory_is_free_when_the_engine_is_disposed_of(engine: sa.Engine) -> None:
     with engine.begin() as connection:
         connection.exec_driver_sql("CREATE TABLE t AS SELECT 1 AS a")

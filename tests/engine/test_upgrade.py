@@ -19,6 +19,8 @@ from duckraft.engine.errors import CatalogFileError
 
 from .damage import ROOT, make, refusal, values, values_in
 
+pytestmark = pytest.mark.slow
+
 OLD_PROGRAM = """
 import duckdb, os, sys
 
@@ -167,6 +169,7 @@ def test_logs_that_have_entries_are_not_given_up_for_an_old_catalog(path: Path) 
     assert "older than the log" in error.message
 
 
+@pytest.mark.quick
 def test_a_file_that_followed_a_log_is_not_taken_for_an_old_one(path: Path) -> None:
     with Database.open(path, threads=1) as database:
         database.session().execute("UPDATE t SET v = 11 WHERE k = 1")

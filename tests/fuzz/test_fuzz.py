@@ -13,6 +13,7 @@ from .running import run, server_process
 each_dialect = pytest.mark.parametrize("dialect", DIALECTS.values(), ids=list(DIALECTS))
 
 
+@pytest.mark.slow
 @each_dialect
 @pytest.mark.parametrize("guarded", [False, True], ids=["for everybody", "for users"])
 def test_bad_input_harms_nobody(dialect: Dialect, guarded: bool, tmp_path: Path) -> None:

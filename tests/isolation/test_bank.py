@@ -57,6 +57,7 @@ def test_what_a_life_reports_is_noted() -> None:
     assert books.wrong == ["lost: 1 acknowledged transfers, such as 7"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["--plain"], []], ids=["plain", "sharded"])
 def test_no_acknowledged_transfer_is_lost_and_none_half_done_by_some_kills(arguments: list[str]) -> None:
     command = [sys.executable, "-m", "tests.isolation", "bank", "--kills", "4", "--seconds", "60", *arguments]

@@ -262,6 +262,7 @@ def damaged(rng: random.Random, history: list[Transaction]) -> list[Transaction]
 LEVELS = (Level.READ_COMMITTED, Level.REPEATABLE_READ, Level.SERIALIZABLE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("block", range(8))
 def test_the_checker_agrees_with_brute_force_where_every_append_was_read(block: int) -> None:
     verdicts = {level: {True: 0, False: 0} for level in LEVELS}
@@ -288,6 +289,7 @@ def test_the_checker_never_blames_what_brute_force_allows(block: int) -> None:
             )
 
 
+@pytest.mark.slow
 def test_serializability_is_judged_right_even_where_appends_were_never_read() -> None:
     for seed in range(400):
         history = random_history(random.Random(seed), seen_at_the_end=False)

@@ -67,6 +67,7 @@ def verdict(script: Script, events: list[Event]) -> str:
     return "happens" if script.happened(events) else "prevented"
 
 
+@pytest.mark.quick_cases(2)
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_every_session_gets_what_the_script_says(path: Path, database: Database, rewrite: bool) -> None:
     script = Script.parse(read_cases(path)[0].command)

@@ -25,6 +25,8 @@ from . import keys
 from .history import Level
 from .script import Script, play, read_level, transcript
 
+pytestmark = pytest.mark.slow
+
 FILES = sorted((Path(__file__).parent / "constraints").glob("*.test"))
 
 

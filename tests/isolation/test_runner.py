@@ -14,6 +14,7 @@ from .runner import Settings, atomic_reads, run
 from .versions import Kind
 
 
+@pytest.mark.slow
 def test_one_plain_duckdb_gives_snapshots_and_is_not_serializable() -> None:
     store = Plain()
     found = run(store, Settings(Level.REPEATABLE_READ, transactions=250, sessions=8, keys=6))
@@ -27,6 +28,7 @@ def test_one_plain_duckdb_gives_snapshots_and_is_not_serializable() -> None:
     assert check(atomic_reads(found.history), real_time=True).anomalies == ()
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("level", list(Level), ids=str)
 def test_a_sharded_database_keeps_what_its_levels_promise(level: Level, tmp_path: Path) -> None:
     store = Sharded(tmp_path / "database", shards=4)
@@ -39,6 +41,7 @@ def test_a_sharded_database_keeps_what_its_levels_promise(level: Level, tmp_path
     assert not broken, "\n\n".join(map(str, broken))
 
 
+@pytest.mark.slow
 def test_a_read_that_is_lost_from_a_real_history_is_found() -> None:
     store = Plain()
     history = list(run(store, Settings(Level.REPEATABLE_READ, transactions=100, sessions=4)).history)
@@ -60,6 +63,7 @@ def test_half_a_transaction_in_a_single_statement_is_found_at_every_level() -> N
     assert check(atomic_reads([history[0], history[2]])).anomalies == ()
 
 
+@pytest.mark.slow
 def test_the_choices_of_a_session_hang_on_the_seed_alone() -> None:
     def operations(seed: int) -> list[str]:
         store = Plain()

@@ -9,12 +9,14 @@ import pytest
 from .runner import DIFFERENT, DIFFERENT_OVER_SERVER, OF_THIS_PROCESS, SCRIPTS, difference
 
 
+@pytest.mark.quick_cases(7)
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.stem)
 def test_a_script_prints_the_same(script: Path) -> None:
     found = difference(script)
     assert found if script.stem in DIFFERENT else found == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "script",
     [script for script in SCRIPTS if script.stem not in {*OF_THIS_PROCESS, *DIFFERENT_OVER_SERVER}],

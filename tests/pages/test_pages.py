@@ -61,6 +61,7 @@ def test_every_option_of_the_shell_is_on_the_manual_page() -> None:
     )
 
 
+@pytest.mark.slow
 def test_man_can_read_the_manual_page() -> None:
     done = subprocess.run(
         [program("groff"), "-man", "-Tutf8", "-ww", "-z"],

@@ -19,6 +19,8 @@ from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.running.support import until
 from tests.proxy.serving import Serving, serving
 
+pytestmark = pytest.mark.slow
+
 Client = psycopg.Connection[tuple[Any, ...]]
 
 
@@ -82,6 +84,7 @@ def test_paused_statements_go_on_with_resume(server: Serving) -> None:
         assert answers == [(42,)]
 
 
+@pytest.mark.quick
 @pytest.mark.usefixtures("reloads")
 def test_a_paused_statement_that_is_cancelled_never_runs(server: Serving) -> None:
     with connect(server) as client, connect(server) as paused:
@@ -116,6 +119,7 @@ def test_a_session_that_is_killed_loses_its_connection(database: Database, serve
         assert database.transactions.locks() == []
 
 
+@pytest.mark.quick
 def test_reload_is_done_and_shutdown_is_asked_for(server: Serving, reloads: list[str]) -> None:
     with connect(server, "admin") as client:
         client.execute("RELOAD")

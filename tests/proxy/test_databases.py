@@ -52,6 +52,7 @@ def refusal(server: Serving, name: str, *statements: str, user: str = "ada") -> 
     return raised.value.sqlstate
 
 
+@pytest.mark.slow
 def test_each_database_has_its_own_tables(server: Serving) -> None:
     table = "CREATE TABLE t (id INTEGER PRIMARY KEY, n TEXT)"
     run(server, "postgres", table, "INSERT INTO t VALUES (1, 'main')", "CREATE DATABASE Shop")
@@ -75,6 +76,7 @@ def test_each_database_has_its_own_tables(server: Serving) -> None:
     assert run(server, "duckraft", "SELECT n FROM t") == [("main",)]
 
 
+@pytest.mark.quick_cases(3)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
@@ -112,6 +114,7 @@ def test_it_is_dropped_under_no_client_but_by_force(server: Serving, monkeypatch
             client.execute("FROM t")
 
 
+@pytest.mark.slow
 def test_its_files_outlast_the_server_and_a_crash(tmp_path: Path) -> None:
     name = "../A b.aside"
     with served(tmp_path / "db") as server:
@@ -173,6 +176,7 @@ def test_roles_are_those_of_the_server_and_grants_those_of_a_database(tmp_path: 
         run(server, "duckraft", "DROP DATABASE shop", user="eve")
 
 
+@pytest.mark.slow
 def test_the_line_protocol_has_them_too() -> None:
     with Database.open() as database, serving(database, LinesConnection) as server:
         url = f"duckraft://127.0.0.1:{server.port}"

@@ -29,7 +29,10 @@ from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import SSL_REQUEST, startup
 from tests.proxy.serving import ANY_PORT, Serving, serving
 
+pytestmark = pytest.mark.slow
 
+
+@pytest.mark.quick
 def test_the_first_client_of_a_listener_has_it_do_what_the_next_ones_need() -> None:
     done: queue.SimpleQueue[str] = queue.SimpleQueue()
     with Database.open(shards=1) as database, serving(database, LinesConnection) as running:
@@ -129,6 +132,7 @@ def copy_without_end(client: psycopg.Connection[Any]) -> None:
                 copying.set()
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("way", WAYS)
 def test_what_a_user_does_ends_with_it(database: Database, way: str) -> None:
     with (
@@ -160,6 +164,7 @@ def test_what_a_user_does_ends_with_it(database: Database, way: str) -> None:
         assert own.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
 
 
+@pytest.mark.quick
 def test_a_client_of_the_line_protocol_is_hung_up_on_before_its_first_statement(database: Database) -> None:
     with serving(database, LinesConnection) as running, database.session() as own:
         url = f"duckraft://bob:b@127.0.0.1:{running.port}?sslmode=disable"

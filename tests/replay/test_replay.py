@@ -13,6 +13,7 @@ from . import hunting
 from .hunting import Tally, hunt
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_a_copy_made_of_the_logs_has_the_same_rows(seed: int) -> None:
     tally = Tally()
@@ -37,6 +38,7 @@ def test_a_change_that_the_log_does_not_tell_is_found(tmp_path: Path) -> None:
     database.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "alteration",
     [

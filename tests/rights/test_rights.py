@@ -8,6 +8,7 @@ from .driving import run, run_alone
 from .statements import Series, Step, make_series
 
 
+@pytest.mark.slow
 def test_nothing_is_seen_that_was_not_granted() -> None:
     report = run(seed=3, numbers=range(1000), statements=1000)
     assert not report.findings, str(report)
@@ -15,6 +16,7 @@ def test_nothing_is_seen_that_was_not_granted() -> None:
         assert report.outcomes[outcome] > report.statements / 10, str(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("guard", "secret", "statements"),
     [

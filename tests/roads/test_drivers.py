@@ -14,6 +14,7 @@ _DOCUMENT = a_struct(("a", BY_NAME["HUGEINT"]), ('"b c"', BY_NAME["VARCHAR"]))
 _TEXT = r"'x' || chr(13) || chr(10) || '\n\"'''"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("road", ["psycopg", "psycopg-client", "psycopg2", "asyncpg", "jdbc"])
 @pytest.mark.parametrize(
     ("kind", "values"),

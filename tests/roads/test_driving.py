@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from duckraft.engine.errors import DataError
 
 from .driving import drive
@@ -9,6 +11,7 @@ from .kinds import BY_NAME
 from .roads import Journey, Refusal, copied
 
 
+@pytest.mark.slow
 def test_values_are_equal_refused_or_wrong() -> None:
     def careless(journey: Journey) -> None:
         copied("FORMAT csv", "FORMAT csv")(journey)

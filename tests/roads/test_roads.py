@@ -25,6 +25,7 @@ def _with_values(kind: Kind) -> some.SearchStrategy[Table]:
     return some.tuples(some.just(kind), some.lists(some.just("NULL") | kind.values, min_size=1, max_size=20))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("road", [name for name in ROADS if not name.startswith("copy")])
 def test_every_value_comes_back(road: str) -> None:
     @settings(

@@ -108,6 +108,7 @@ def test_a_database_that_cannot_be_opened_exits_with_2(capsys: Capture, tmp_path
     assert err.startswith("ERROR")
 
 
+@pytest.mark.slow
 def test_a_database_in_a_directory_is_kept(capsys: Capture, tmp_path: Path) -> None:
     path = str(tmp_path / "flights")
     create = "create table t (a int primary key); insert into t select * from range(10)"
@@ -131,6 +132,7 @@ def test_rows_can_go_to_a_file(capsys: Capture, tmp_path: Path) -> None:
     assert capsys.readouterr().out == ""
 
 
+@pytest.mark.slow
 def test_standard_input_is_a_script() -> None:
     done = run_process(["--format", "csv"], stdin="select 1 as a;\nselect\n  * from missing;\nselect 2;")
     assert done.returncode == exit_codes.SQL_ERROR
@@ -138,17 +140,20 @@ def test_standard_input_is_a_script() -> None:
     assert done.stderr.startswith("<stdin>:3:10: 42P01: ")
 
 
+@pytest.mark.slow
 def test_a_dash_is_standard_input() -> None:
     done = run_process(["--format", "csv", "-c", "select 1 as a", "-f", "-"], stdin="select 'ü' as b")
     assert (done.returncode, done.stdout) == (0, "a\n1\nb\nü\n")
 
 
+@pytest.mark.slow
 def test_input_that_is_no_text_is_refused() -> None:
     done = run_process([], stdin=b"select '\xff';\n")
     assert (done.returncode, done.stdout) == (exit_codes.USAGE, "")
     assert done.stderr == "ERROR: standard input is not UTF-8: it looks like Windows-1252\n"
 
 
+@pytest.mark.slow
 def test_a_statement_on_standard_input_runs_before_the_next_is_written() -> None:
     with subprocess.Popen(
         command_line("--format", "csv", "--no-header"),
@@ -168,6 +173,7 @@ def test_a_statement_on_standard_input_runs_before_the_next_is_written() -> None
         assert process.wait(30) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["-c", "select 1"], ["-f", "-"], []])
 def test_what_only_a_prompt_needs_is_not_loaded(arguments: list[str]) -> None:
     program = (
@@ -186,6 +192,7 @@ def test_what_only_a_prompt_needs_is_not_loaded(arguments: list[str]) -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_small_query_loads_only_what_it_needs() -> None:
     """Each of these takes 2 ms or more; `python -X importtime` tells who has loaded one."""
     unneeded = ["duckdb", "pyarrow", "numpy", "sqlglot", "importlib.metadata", "logging", "hashlib", "socket"]
@@ -211,6 +218,7 @@ def test_a_small_query_loads_only_what_it_needs() -> None:
     assert done.stdout == b"n\n1\n[]\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "code", "out", "err"),
     [
@@ -238,6 +246,7 @@ def test_what_is_to_be_done_at_exit_is_done_before_the_process_ends() -> None:
     assert (done.returncode, done.stdout, done.stderr) == (3, b"done", b"")
 
 
+@pytest.mark.slow
 def test_a_reader_that_goes_away_ends_it_quietly() -> None:
     with subprocess.Popen(
         command_line("--format", "csv", "-c", "from range(10_000_000)", "-c", "select 'never'"),
@@ -253,6 +262,7 @@ def test_a_reader_that_goes_away_ends_it_quietly() -> None:
         assert process.wait(30) == exit_codes.BROKEN_PIPE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "exit_code"), [(signal.SIGINT, exit_codes.INTERRUPTED), (signal.SIGTERM, 128 + signal.SIGTERM)]
 )
@@ -317,6 +327,7 @@ def test_a_timeout_has_an_exit_code_of_its_own(capsys: Capture) -> None:
     assert "<command>:1:" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_read_only_shell_changes_nothing(capsys: Capture, tmp_path: Path) -> None:
     path = str(tmp_path / "db")
     assert cli.run([path, "--read-only", "-c", "select 1"]) == exit_codes.NO_DATABASE
@@ -328,6 +339,7 @@ def test_a_read_only_shell_changes_nothing(capsys: Capture, tmp_path: Path) -> N
     assert cli.run([path, "--read-only", "-c", "from t"]) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "script",
     [
@@ -362,6 +374,7 @@ def test_colours_can_be_asked_for_and_refused(capsys: Capture, monkeypatch: pyte
         assert ("\x1b[" in capsys.readouterr().err) == is_coloured
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("stdin", "code"),
     [
@@ -377,11 +390,13 @@ def test_what_is_no_script_is_refused(stdin: bytes, code: int) -> None:
     assert "\x00" not in done.stderr
 
 
+@pytest.mark.slow
 def test_closed_streams_are_as_good_as_empty_ones() -> None:
     program = shlex.join(command_line("-c", "select 1"))
     done = subprocess.run(["sh", "-c", f"{program} <&- >&- 2>&-"], env=environment(), check=False)
     assert done.returncode == 0
 
 
+@pytest.mark.slow
 def test_a_format_may_have_the_name_of_other_shells() -> None:
     assert run_process(["--format", "line", "-c", "SELECT 1 AS a"]).stdout == "a = 1\n"

@@ -15,6 +15,7 @@ from duckraft.shell.interpreter import Interpreter
 from .tutorial import PAGE, examples
 
 
+@pytest.mark.slow
 def test_rows_go_to_standard_output_and_tags_to_standard_error(
     shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -200,6 +201,7 @@ def test_an_exception_that_nobody_foresaw_is_an_error_like_others(
     assert "Traceback" not in err
 
 
+@pytest.mark.slow
 def test_the_tutorial_shows_what_happens(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     shell.settings.quiet = True
     found = examples(PAGE.read_text())

@@ -71,6 +71,7 @@ def test_a_short_statement_has_no_view() -> None:
         assert view.end(has_succeeded=True) == ""
 
 
+@pytest.mark.slow
 def test_a_load_is_watched_and_cancelled_in_a_terminal(tmp_path: Path) -> None:
     with Terminal("--no-rc", state=tmp_path) as terminal:
         terminal.wait_for("duckraft>")
@@ -98,6 +99,7 @@ def test_the_statement_of_a_server_is_found_among_those_of_others(monkeypatch: p
         assert view.end(has_succeeded=True).endswith(" s: 1,000 rows written to 2 shards")
 
 
+@pytest.mark.slow
 def test_a_window_that_is_closed_ends_the_load(tmp_path: Path) -> None:
     with Terminal("--no-rc", state=tmp_path) as terminal:
         terminal.wait_for("duckraft>")

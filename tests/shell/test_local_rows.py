@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from duckraft.engine.types import Column
 from duckraft.shell.local_rows import LocalFile
 
@@ -15,6 +17,7 @@ def test_texts_come_in_batches_of_so_many_characters(tmp_path: Path) -> None:
     assert batches == [['["1"]', '["2"]'], [f'["{"3" * 30}"]'], ['["4"]']]
 
 
+@pytest.mark.slow
 def test_it_tells_what_is_guessed(tmp_path: Path) -> None:
     file = tmp_path / "in.csv"
     file.write_text("day\n03/04/2026\n", encoding="utf-16")

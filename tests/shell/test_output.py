@@ -86,6 +86,7 @@ def test_a_parquet_file_takes_one_result(
         ).fetchall() == [("1 year 2 months", 1, 2)]
 
 
+@pytest.mark.slow
 def test_an_error_among_the_rows_is_told_as_it_is(shell: Interpreter, tmp_path: Path) -> None:
     run_command(shell, f".once {tmp_path / 'rows.parquet'}")
     with pytest.raises(ProgrammingError) as caught:
@@ -98,6 +99,7 @@ def test_a_file_that_cannot_be_written_is_told(shell: Interpreter, tmp_path: Pat
         run_command(shell, f"\\o {tmp_path}/missing/rows.csv")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["parquet", "arrow"])
 def test_a_file_can_be_made_by_standard_output(form: str, tmp_path: Path) -> None:
     file = tmp_path / f"rows.{form}"
@@ -117,6 +119,7 @@ def test_a_file_can_be_made_by_standard_output(form: str, tmp_path: Path) -> Non
             assert pa.ipc.open_file(source).read_all().to_pydict() == {"a": [7]}
 
 
+@pytest.mark.slow
 def test_copying_to_standard_output_leaves_what_was_written_before(tmp_path: Path) -> None:
     commands = ("-c", "\\echo before", "-c", "\\copy (SELECT 7 AS a) TO STDOUT", "-c", "\\echo after")
     with (tmp_path / "all").open("w") as stdout:

@@ -54,6 +54,7 @@ def test_long_sql_is_wrapped_inside_its_branch(session: Session) -> None:
     assert max(len(line.rstrip()) for line in text.splitlines()) <= 50
 
 
+@pytest.mark.slow
 def test_colours_are_only_for_those_who_want_them(session: Session) -> None:
     assert "\x1b[" in _drawn(session, f"EXPLAIN {_SPLIT}", colour=True)
     assert "\x1b" not in _drawn(session, f"EXPLAIN {_SPLIT}")
@@ -74,6 +75,7 @@ def test_every_kind_of_plan_is_drawn(session: Session, sql: str, found: list[str
     assert [words for words in found if words not in text] == []
 
 
+@pytest.mark.slow
 def test_text_in_brackets_is_not_taken_for_markup(session: Session) -> None:
     assert "[bold]x[/bold]" in _drawn(session, "EXPLAIN SELECT '[bold]x[/bold]'")
 
@@ -91,6 +93,7 @@ def test_moves_are_drawn_under_their_fragment(session: Session) -> None:
         assert f"{move['name']}: {move['kind']}, about {move['estimated_rows']:,} rows" in text
 
 
+@pytest.mark.slow
 def test_the_longest_bar_is_that_of_the_shard_with_most_work(session: Session) -> None:
     plan = session.execute(f"EXPLAIN ANALYZE {_SPLIT}").plan
     assert plan is not None
@@ -130,6 +133,7 @@ def test_without_a_terminal_a_plan_is_rows(capsys: pytest.CaptureFixture[str]) -
     assert " Local: the gateway answers alone" in others
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("colour", [False, True])
 def test_a_plan_steers_no_terminal(session: Session, colour: bool) -> None:
     session.execute('CREATE TABLE "t\x1b]0;x\x07" (id BIGINT) SHARD BY HASH (id)')

@@ -48,6 +48,7 @@ def ids_in(path: Path) -> list[int]:
         return [id_ for (id_,) in db.execute("FROM t ORDER BY id").fetchall()]
 
 
+@pytest.mark.slow
 def test_it_restores_to_a_time_or_a_transaction(story: Story, tmp_path: Path, capsys: Capture) -> None:
     for name, options, wanted in (
         ("all", (), [2, 3]),

@@ -12,6 +12,8 @@ from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.serving import serving
 from tests.shell.support import run_process
 
+pytestmark = pytest.mark.slow
+
 TEXTS = (
     "".join(map(chr, range(0xA0))),
     *(

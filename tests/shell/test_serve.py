@@ -19,6 +19,8 @@ import pytest
 
 from duckraft.shell import exit_codes
 
+pytestmark = pytest.mark.slow
+
 
 class Process:
     """A server. port: where it speaks PostgreSQL's protocol."""

@@ -56,6 +56,7 @@ def hang_up(running: Serving) -> None:
     until(lambda: not running.server.connections)
 
 
+@pytest.mark.slow
 def test_the_program_runs_statements_on_a_server(running: Serving) -> None:
     done = run_process(
         [url(running), "--format", "csv", "-c", "CREATE TABLE t (a INTEGER); INSERT INTO t VALUES (7)"]
@@ -66,6 +67,7 @@ def test_the_program_runs_statements_on_a_server(running: Serving) -> None:
     assert done.returncode == 0
 
 
+@pytest.mark.slow
 def test_an_error_shows_its_place(running: Serving) -> None:
     done = run_process([url(running), "-c", "SELECT nosuch"])
     assert done.returncode == 3
@@ -73,6 +75,7 @@ def test_an_error_shows_its_place(running: Serving) -> None:
     assert "LINE 1: SELECT nosuch\n               ^" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("place", "arguments", "told"),
     [
@@ -87,6 +90,7 @@ def test_a_server_that_cannot_be_used_is_told(place: str, arguments: list[str], 
     assert told in done.stderr
 
 
+@pytest.mark.slow
 def test_a_password_comes_from_the_environment_or_a_file_and_is_never_shown(
     database: Database, running: Serving, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -121,6 +125,7 @@ def test_the_shell_logs_in_by_a_password_that_it_has_changed(
         shell.database.session().close()
 
 
+@pytest.mark.slow
 def test_ctrl_c_cancels_the_statement_on_the_server(database: Database, running: Serving) -> None:
     sql = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
     process = subprocess.Popen(
@@ -175,6 +180,7 @@ def test_the_prompt_tries_again_with_the_next_statement(
     shell.database.close()
 
 
+@pytest.mark.slow
 def test_a_script_ends_where_the_connection_is_lost(running: Serving, capsys: Capture) -> None:
     shell = shell_on(running)
     shell.run_text("SELECT 1")

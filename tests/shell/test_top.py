@@ -76,6 +76,7 @@ def test_a_sample_has_who_waits_for_whom_and_leaves_itself_out() -> None:
         assert take(lambda sql: asking.execute(sql).fetchall()).work == sample.work
 
 
+@pytest.mark.slow
 def test_q_ends_it_and_the_prompt_goes_on(tmp_path: Path) -> None:
     with Terminal("--no-rc", state=tmp_path) as terminal:
         terminal.wait_for("duckraft>")

@@ -19,6 +19,7 @@ def test_the_archive_has_the_beginning_of_one_history_and_in_the_end_all() -> No
     assert min(counts[what] for what in ("commit", "failover", "restart", "failed send", "fork")) > 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", Bug)
 def test_a_planted_fault_is_found(bug: Bug) -> None:
     def live_through_all() -> None:

@@ -25,6 +25,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
     )
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("bug", Bug)
 def test_a_planted_fault_is_found(bug: Bug) -> None:
     def live_through_all() -> None:

@@ -47,6 +47,7 @@ RARE = {
 """The same for those that would take a test too long: `python -m tests.simulation raft --bug NAME --seeds N`."""
 
 
+@pytest.mark.slow
 def test_everything_holds_under_faults_of_all_kinds() -> None:
     counts: Counter[str] = Counter()
     for seed in SEEDS:
@@ -58,6 +59,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
     assert min(counts[what] for what in wanted) > len(SEEDS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", FOUND_WITHIN)
 def test_a_planted_fault_is_found(bug: Bug) -> None:
     def live_through_all() -> None:
@@ -80,6 +82,7 @@ def test_without_faults_the_first_leader_stays_until_it_is_asked_to_hand_over() 
     assert 1 <= simulation.counts["leaders"] <= 1 + handed_over
 
 
+@pytest.mark.slow
 def test_a_seed_is_one_simulation() -> None:
     def trace(seed: int) -> list[str]:
         lines: list[str] = []
@@ -90,6 +93,7 @@ def test_a_seed_is_one_simulation() -> None:
     assert trace(5) != trace(6)
 
 
+@pytest.mark.slow
 def test_the_command_says_which_seed_failed_and_how_to_replay_it() -> None:
     good = CliRunner().invoke(main, ["raft", "--seeds", "3"])
     assert good.exit_code == 0

@@ -35,6 +35,7 @@ AIMS = {
 """These show when one fault meets one kind of request, which one seed in fifty is about."""
 
 
+@pytest.mark.slow
 def test_everything_holds_under_faults_of_all_kinds() -> None:
     counts: Counter[str] = Counter()
     for seed in range(1, 101):
@@ -52,6 +53,7 @@ def test_a_seed_says_all_that_happens() -> None:
     assert first == second != []
 
 
+@pytest.mark.quick_cases(8)
 @pytest.mark.parametrize("bug", Bug)
 def test_a_planted_fault_is_found(bug: Bug) -> None:
     def live_through_all() -> None:

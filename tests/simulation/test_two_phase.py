@@ -28,6 +28,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
     )
 
 
+@pytest.mark.quick_cases(2)
 @pytest.mark.parametrize("bug", Bug)
 def test_a_planted_fault_is_found(bug: Bug) -> None:
     def live_through_all() -> None:
@@ -66,6 +67,7 @@ def test_without_faults_everything_is_committed() -> None:
     assert simulation.counts == {"committed": 100, "in the end": 100}
 
 
+@pytest.mark.slow
 def test_a_seed_is_one_simulation() -> None:
     def trace(seed: int) -> list[str]:
         lines: list[str] = []

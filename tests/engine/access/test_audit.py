@@ -24,6 +24,7 @@ def recorded(database: Database) -> list[str]:
     return [entry["statement"] for entry in database.gateway.access.audit.entries()]
 
 
+@pytest.mark.quick_cases(5)
 @pytest.mark.parametrize(
     "statement",
     [
@@ -87,6 +88,7 @@ def test_a_prepared_statement_is_recorded_when_it_runs(database: Database, as_us
     assert recorded(database)[-1] == f"SELECT word FROM {file} WHERE id = $1"
 
 
+@pytest.mark.slow
 def test_usual_reads_and_writes_leave_no_lines(database: Database, as_user: As) -> None:
     session = as_user("ada")
     before = len(recorded(database))

@@ -11,10 +11,13 @@ from duckraft.engine.pg_catalog.filling import refresh
 from duckraft.engine.session import Session
 from tests.engine.access.conftest import As, refused
 
+pytestmark = pytest.mark.slow
+
 KELVIN = "\N{KELVIN SIGN}"
 """A letter that Python folds to `k`, and DuckDB does not."""
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "sql",
     [
@@ -57,6 +60,7 @@ def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: As) -> No
     assert session.execute(own).fetchall() == [(1,)]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "sql",
     [
@@ -106,6 +110,7 @@ def test_a_temporary_table_lends_its_name_to_no_other_statement(
     assert database.session().execute("SELECT word FROM secret").fetchall() == [("sesame",)]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("name", "sql"),
     [
@@ -137,6 +142,7 @@ def test_a_superusers_view_lends_its_rights_to_no_view_of_others(database: Datab
     assert refused(session, "SELECT * FROM outside") == "42501"
 
 
+@pytest.mark.quick
 def test_a_view_lends_its_rights_to_no_macro_of_others(database: Database, as_user: As) -> None:
     admin, eve, session = as_user("ada"), as_user("eve"), as_user("bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO bob")
@@ -192,6 +198,7 @@ def test_an_error_of_a_change_does_not_tell_what_may_not_be_read(
     assert refused(as_user("eve"), upsert) == ""
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "sql",
     [
@@ -206,6 +213,7 @@ def test_what_tells_of_the_machine_or_can_end_it_needs_a_right(bob: Session, sql
     assert refused(bob, sql) == "42501"
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("prefix", ["", "main.", "memory.main."])
 def test_who_may_read_files_reads_no_rows_under_their_inner_name(
     database: Database, as_user: As, prefix: str
@@ -241,6 +249,7 @@ def test_what_others_do_is_not_told_by_the_source_of_a_list_either(
         assert refused(as_user("bob"), f"FROM {place}.{name}") == "42501"
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("name", ["v", "\N{LATIN CAPITAL LETTER A WITH DIAERESIS}", KELVIN])
 def test_a_temporary_view_is_looked_into_whatever_letters_its_name_has(
     database: Database, as_user: As, name: str
@@ -255,6 +264,7 @@ def test_a_temporary_view_is_looked_into_whatever_letters_its_name_has(
     assert refused(session, f'FROM "{name}2"') == "42501"
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("name", ["m", "\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}", KELVIN])
 def test_a_macro_is_looked_into_whatever_letters_its_name_has(
     database: Database, as_user: As, name: str

@@ -11,6 +11,7 @@ from duckraft.engine.running.changing import listed_rows
 from .conftest import As
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [5, 900, 9_990])
 def test_a_list_is_inserted_by_who_may_insert(database: Database, as_user: As, count: int) -> None:
     rows = ", ".join(f"({number}, {number})" for number in range(10, 10 + count))

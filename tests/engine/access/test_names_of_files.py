@@ -17,6 +17,8 @@ from duckraft.engine.running.permitting.judging import Judge
 from duckraft.engine.session import Session
 from tests.engine.access.conftest import As, refused
 
+pytestmark = pytest.mark.slow
+
 ROWS = {"csv": "hidden\nplanted\n", "tsv": "hidden\nplanted\n", "json": '{"hidden": "planted"}\n'}
 SCHEMAS = [
     *("main", "hr", "public", "temp", "pg_temp", "system", "memory", "information_schema", "pg_catalog"),
@@ -170,6 +172,7 @@ def test_relations_with_names_like_files_can_be_used(as_bob: Callable[[], Sessio
                 assert refused(session, statement) == "", script
 
 
+@pytest.mark.quick
 @pytest.mark.usefixtures("folder")
 def test_duckdb_reads_no_file_where_the_check_fails(
     as_bob: Callable[[], Session], monkeypatch: pytest.MonkeyPatch
@@ -241,6 +244,7 @@ def test_a_view_lends_the_right_of_its_owner(as_bob: Callable[[], Session], as_u
         assert refused(session, "FROM 'outside.csv'") == "42501"
 
 
+@pytest.mark.quick
 def test_a_statement_can_be_described_before_any_has_run(as_user: As) -> None:
     """As drivers do that prepare whatever they run."""
     with as_user("bob") as session:

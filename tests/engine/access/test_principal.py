@@ -15,6 +15,7 @@ from duckraft.engine.gateway.sessions import Client
 from tests.engine.access.conftest import As, refused
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["bob", "ada"])
 def test_a_new_user_of_the_same_name_is_somebody_else(database: Database, as_user: As, name: str) -> None:
     session, admin = as_user(name), database.session()
@@ -75,6 +76,7 @@ def test_alerts_are_not_the_new_ones(database: Database, as_user: As) -> None:
     assert "cannot log in" in looking.look(rule).error
 
 
+@pytest.mark.slow
 def test_a_condition_is_looked_at_as_its_present_owner(database: Database) -> None:
     admin, rule = database.session(), AlertRule("many", "(SELECT count(*) FROM orders) > 0", owner="bob")
     looking = Conditions(lambda owner: database.session(Client(owner, "alerts")))

@@ -81,6 +81,7 @@ def test_a_verifier_may_be_given_for_a_password(database: Database) -> None:
     assert database.gateway.access.authenticate_lookup("joe") == verifier
 
 
+@pytest.mark.quick_cases(6)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
@@ -131,6 +132,7 @@ def test_a_role_that_owns_something_stays(database: Database) -> None:
     session.execute("DROP USER eve")
 
 
+@pytest.mark.slow
 def test_a_renamed_role_keeps_everything(database: Database, as_user: As) -> None:
     session = database.session()
     session.execute("GRANT bob TO eve")
@@ -289,6 +291,7 @@ def test_a_line_for_which_there_is_no_room_leaves_nothing(
     assert (tmp_path / FILE).read_bytes() == before
 
 
+@pytest.mark.quick_cases(5)
 @pytest.mark.parametrize(
     ("sql", "is_recorded"),
     [

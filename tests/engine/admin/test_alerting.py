@@ -88,6 +88,7 @@ def test_dropping_what_is_not_there_may_be_fine(session: Session) -> None:
     assert session.execute("DROP ALERT IF EXISTS nosuch").tag == "DROP ALERT"
 
 
+@pytest.mark.slow
 def test_who_makes_a_rule_must_be_allowed_to_see_what_it_sees(database: Database, session: Session) -> None:
     for statement in ("CREATE TABLE t (k INTEGER)", "CREATE USER bob", "GRANT OPERATE ON SYSTEM TO bob"):
         session.execute(statement)
@@ -100,6 +101,7 @@ def test_who_makes_a_rule_must_be_allowed_to_see_what_it_sees(database: Database
     assert database.catalog.alerts.defined[0].owner == "bob"
 
 
+@pytest.mark.slow
 def test_a_rule_of_a_client_without_a_user_reads_no_files(database: Database) -> None:
     with database.session(Client("", "postgres")) as remote:
         remote.execute("CREATE MACRO counted() AS 0")

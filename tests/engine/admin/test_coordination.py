@@ -65,6 +65,7 @@ def test_a_lock_with_a_time_to_live_outlives_its_session(database: Database, ses
     assert sqlstate_of(lock.release) == "55000"
 
 
+@pytest.mark.slow
 def test_who_waits_for_a_lock_with_a_time_to_live_gets_it_when_that_is_over(
     database: Database, session: Session
 ) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.server import Listener, Pool
 from duckraft.engine.session import Session
@@ -67,6 +69,7 @@ def test_a_server_tells_of_itself(database: Database, session: Session) -> None:
     assert [one.name for one in database.monitoring.pools()] == ["statements"]
 
 
+@pytest.mark.slow
 def test_statements_are_told_by_what_they_cost(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (a INTEGER, b INTEGER) SHARD BY HASH (a)")
     for number in range(8):

@@ -30,6 +30,7 @@ def prepared(session: Session) -> Session:
     return session
 
 
+@pytest.mark.quick_cases(13)
 @pytest.mark.parametrize("command", registry.COMMANDS, ids=words_of)
 def test_the_example_of_a_command_works(prepared: Session, command: Command) -> None:
     for statement in command.prepares:
@@ -43,6 +44,7 @@ def test_the_example_of_a_command_works(prepared: Session, command: Command) -> 
         assert result.columns or result.tag
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [one for one in registry.COMMANDS if one.right is not None], ids=words_of)
 def test_a_command_needs_the_right_that_it_names(
     database: Database, prepared: Session, command: Command
@@ -148,6 +150,7 @@ def test_other_errors_stay_duckdbs_own(session: Session, statement: str) -> None
     assert "HELP" not in (caught.value.hint or "")
 
 
+@pytest.mark.quick_cases(13)
 @pytest.mark.parametrize("table", (OF_SHARDS | LISTS).values(), ids=lambda table: table.name)
 def test_a_system_table_has_the_columns_that_it_says(prepared: Session, table: SystemTable) -> None:
     result = prepared.execute(f"FROM duckraft.{table.name}")

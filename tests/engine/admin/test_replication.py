@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
+import pytest
+
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.checksums import Moment
 from duckraft.engine.gateway.cluster import ReplicaChecksums
@@ -34,6 +36,7 @@ def test_a_table_can_have_a_mode_of_its_own(
     assert sqlstate_of(lambda: session.execute('ALTER TABLE "t 1" SET REPLICATION SEMI SYNC (0)')) == "22023"
 
 
+@pytest.mark.slow
 def test_a_row_that_differs_is_found(database: Database, session: Session, cluster: FakeCluster) -> None:
     session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)")
     session.execute("INSERT INTO t SELECT i, 'v' FROM range(10) AS r(i)")

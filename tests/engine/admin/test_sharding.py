@@ -28,6 +28,7 @@ from duckraft.engine.session import Session
 from tests.engine.admin.support import COLUMNS, sqlstate_of
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("strategy", "kind", "shards"),
     [
@@ -77,6 +78,7 @@ def test_names_keys_and_colocation_are_as_given(database: Database, session: Ses
     assert sqlstate_of(lambda: database.sharding.table("lines")) == "42P01"
 
 
+@pytest.mark.slow
 def test_tables_and_shards_are_what_the_system_tables_show(database: Database, session: Session) -> None:
     database.sharding.create_table("t", COLUMNS, Hash("k"))
     database.sharding.create_table("r", COLUMNS, Reference())
@@ -91,6 +93,7 @@ def test_tables_and_shards_are_what_the_system_tables_show(database: Database, s
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", [0, 1, 42, "17", None, Decimal(5)])
 def test_the_shard_of_a_key_is_where_its_row_goes(database: Database, session: Session, key: object) -> None:
     database.sharding.create_table("t", COLUMNS, Hash("k", shards=7))

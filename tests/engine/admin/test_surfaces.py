@@ -10,6 +10,7 @@ from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.opening import always
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sql", ["SHOW SHARD OF t FOR VALUES (1)", "HELP KILL", "SHOW TABLES"])
 def test_rows_come_to_a_client_that_would_take_them_as_arrow(database: Database, sql: str) -> None:
     with database.session(Client(protocol="postgres")) as session:
@@ -20,6 +21,7 @@ def test_rows_come_to_a_client_that_would_take_them_as_arrow(database: Database,
         assert rows == len(expected) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "position"),
     [

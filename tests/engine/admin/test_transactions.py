@@ -59,6 +59,7 @@ def test_a_read_only_transaction_and_a_wrong_level_are_refused_writes_and_a_begi
         database.transactions.begin("chaos")
 
 
+@pytest.mark.slow
 def test_a_commit_that_cannot_be_raises_and_changes_nothing(database: Database) -> None:
     database.sharding.create_table("t", {"k": "BIGINT"}, Hash("k"), primary_key=["k"])
 

@@ -21,7 +21,11 @@ from duckraft.engine.system_tables.lists import OF_THIS_NODE
 from duckraft.engine.types import Row
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 
+pytestmark = pytest.mark.slow
 
+
+@pytest.mark.quick_cases(13)
+@pytest.mark.quick
 @pytest.mark.parametrize("rule", BUILT_IN.values(), ids=BUILT_IN)
 @pytest.mark.parametrize("has_cluster", [False, True], ids=["alone", "cluster"])
 def test_a_database_that_is_well_has_no_alert(database: Database, rule: AlertRule, has_cluster: bool) -> None:
@@ -50,6 +54,7 @@ def test_nodes_that_join_are_no_trouble_and_nodes_that_are_gone_are(database: Da
     assert _firing(database) == {"no_quorum", "node_down", "no_replica_in_sync"}
 
 
+@pytest.mark.quick
 def test_nodes_with_different_versions_are_found(database: Database) -> None:
     cluster = database.gateway.cluster = FakeCluster()
     cluster.members["n2"] = replace(cluster.members["n2"], duckdb="2.0.2")
@@ -81,6 +86,7 @@ def test_a_group_without_a_primary_is_named(database: Database) -> None:
     assert (look.is_true, look.value) == (True, "west")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("name", "limit"), [("lock_wait", "20"), ("old_transaction", "3600"), ("long_statement", "900")]
 )
@@ -112,6 +118,7 @@ def test_what_takes_long_on_another_node_is_found(database: Database, session: S
     assert Conditions(lambda _: database.session()).look(BUILT_IN[name]).is_true
 
 
+@pytest.mark.quick
 def test_a_subscription_is_no_long_statement(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.statement = "subscribe to t"

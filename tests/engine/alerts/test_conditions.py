@@ -53,6 +53,7 @@ def test_what_goes_wrong_comes_back_as_an_error(looking: Conditions, condition: 
     assert error in looking.look(AlertRule("a", condition)).error
 
 
+@pytest.mark.slow
 def test_a_look_that_takes_too_long_is_cut_short(
     looking: Conditions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -63,6 +64,7 @@ def test_a_look_that_takes_too_long_is_cut_short(
     assert look.was_cut_short
 
 
+@pytest.mark.slow
 def test_a_session_that_could_not_begin_as_it_must_is_not_used(
     database: Database, looking: Conditions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -73,6 +75,7 @@ def test_a_session_that_could_not_begin_as_it_must_is_not_used(
     assert looking.look(AlertRule("a", "true")).is_true
 
 
+@pytest.mark.slow
 def test_a_session_that_was_ended_is_replaced(database: Database, looking: Conditions) -> None:
     assert looking.look(AlertRule("a", "true")).is_true
     (member,) = database.gateway.sessions.members()
@@ -80,6 +83,7 @@ def test_a_session_that_was_ended_is_replaced(database: Database, looking: Condi
     assert looking.look(AlertRule("a", "true")).is_true
 
 
+@pytest.mark.slow
 def test_a_condition_sees_what_its_owner_may_see(session: Session, looking: Conditions) -> None:
     for statement in ("CREATE TABLE t (k INTEGER)", "CREATE USER bob", "GRANT SELECT ON t TO bob"):
         session.execute(statement)

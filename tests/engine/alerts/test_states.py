@@ -100,6 +100,7 @@ def test_the_message_says_what_is_wrong(rule: AlertRule, look: Look, message: st
     assert next_state(rule, None, look, 0)[0].message == message
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(-5, 40), st.sampled_from([TRUE, FALSE, BROKEN]), st.booleans())))
 def test_fired_and_resolved_take_turns_whatever_happens(steps: list[tuple[int, Look, bool]]) -> None:
     state, now, told = None, 1000, []

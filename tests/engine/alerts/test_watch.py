@@ -35,6 +35,7 @@ def is_watched() -> bool:
     return any(thread.name == "duckraft-alerts" for thread in threading.enumerate())
 
 
+@pytest.mark.slow
 def test_an_alert_fires_and_is_resolved(session: Session, told: queue.Queue[AlertEvent]) -> None:
     session.execute("CREATE ALERT locks WHEN (SELECT count(*) FROM duckraft.locks) > 0 MESSAGE 'held'")
     session.execute("LOCK RESOURCE 'import'")
@@ -46,6 +47,7 @@ def test_an_alert_fires_and_is_resolved(session: Session, told: queue.Queue[Aler
     assert history == [("locks", "fired"), ("locks", "resolved")]
 
 
+@pytest.mark.slow
 def test_a_disk_that_fills_is_told_of_until_there_is_room(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -76,6 +78,7 @@ def test_a_rule_that_is_dropped_or_altered_while_it_fires_is_resolved(
     assert (over.event, over.message) == ("resolved", "its rule was dropped: 1 > 0: 1")
 
 
+@pytest.mark.slow
 def test_a_rule_that_fails_holds_up_no_other(session: Session, told: queue.Queue[AlertEvent]) -> None:
     session.execute("CREATE ALERT zero WHEN 1 / 0 > 5")
     session.execute("CREATE ALERT fine WHEN 1 > 0")
@@ -194,6 +197,7 @@ def test_each_node_tells_that_there_is_no_primary(
         assert state.is_told
 
 
+@pytest.mark.slow
 def test_a_database_whose_rules_are_its_own_is_watched_from_the_start(
     tmp_path: Path,
 ) -> None:
@@ -205,6 +209,7 @@ def test_a_database_whose_rules_are_its_own_is_watched_from_the_start(
         assert is_watched()
 
 
+@pytest.mark.slow
 def test_looking_is_no_statement_of_anybodys(session: Session, told: queue.Queue[AlertEvent]) -> None:
     session.execute("CREATE ALERT a WHEN 1 > 0")
     assert told.get(timeout=SOON_S).event == "fired"
@@ -222,6 +227,7 @@ def test_a_closed_database_is_not_watched(database: Database) -> None:
     assert not is_watched()
 
 
+@pytest.mark.slow
 def test_closing_ends_a_look_that_takes_long(database: Database, session: Session) -> None:
     database.gateway.alerts.often_s = 0.01
     endless = "(SELECT sum(a.range * b.range) FROM range(10000000) a, range(100000) b) > 5"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +12,7 @@ from duckraft.engine.archive.timeline import Segment
 _RANGES = st.tuples(st.integers(0, 20), st.integers(1, 4)).map(lambda one: (one[0], one[0] + one[1]))
 
 
+@pytest.mark.slow
 @given(st.lists(_RANGES), _RANGES)
 def test_it_has_the_positions_of_its_segments_and_no_others(ranges: list, asked: tuple[int, int]) -> None:
     coverage = Coverage()

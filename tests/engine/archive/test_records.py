@@ -21,6 +21,7 @@ def encoded(records: list) -> bytes:
     return encoder.take()
 
 
+@pytest.mark.slow
 @given(st.lists(_RECORD, max_size=4))
 def test_records_come_back(records: list) -> None:
     assert list(decode(encoded(records), "it")) == records

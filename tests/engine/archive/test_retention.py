@@ -201,6 +201,7 @@ def test_in_a_directory_nothing_is_left_of_a_timeline(tmp_path: Path) -> None:
     assert (objects.names(""), days_of(current)) == ([current.name], [2])
 
 
+@pytest.mark.slow
 @pytest.mark.timed
 def test_in_s3_nothing_is_left_of_a_timeline(s3: Seaweed) -> None:
     prefix = uuid.uuid4().hex

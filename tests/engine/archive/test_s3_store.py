@@ -83,6 +83,7 @@ def test_without_the_library_the_extra_is_named(monkeypatch: pytest.MonkeyPatch)
     assert caught.value.hint == "pip install 'duckraft[s3]'"
 
 
+@pytest.mark.slow
 def test_a_missing_bucket_is_no_empty_archive(s3: Seaweed) -> None:
     objects = Objects.open(location_at(s3.port, "a", bucket="no-such"))
     for use in (objects.get, objects.names):
@@ -91,6 +92,7 @@ def test_a_missing_bucket_is_no_empty_archive(s3: Seaweed) -> None:
         assert caught.value.sqlstate == "58030"
 
 
+@pytest.mark.slow
 def test_credentials_are_read_again_until_they_are_right(
     s3: Seaweed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -107,6 +109,7 @@ def test_credentials_are_read_again_until_they_are_right(
     assert objects.get("1/a") == b"at last"
 
 
+@pytest.mark.slow
 def test_a_token_that_cannot_be_sent_is_not_quoted(s3: Seaweed, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(s3_store, "ATTEMPTS", 1)
     monkeypatch.setenv("AWS_SESSION_TOKEN", "made-up\ntoken")
@@ -129,6 +132,7 @@ def test_a_store_that_is_gone_or_silent_fails_in_time(
         assert failure(Objects.open(location_at(silent.getsockname()[1], "a"))) == ("58030", reason)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deletes_together", [True, False])
 def test_names_and_deletions_go_in_pages(
     s3: Seaweed, deletes_together: bool, monkeypatch: pytest.MonkeyPatch

@@ -26,6 +26,8 @@ from tests.engine.backup.archived import (
 )
 from tests.engine.replication.in_process import wait_for
 
+pytestmark = pytest.mark.slow
+
 TABLE = "CREATE TABLE t (k BIGINT) SHARD BY HASH (k)"
 
 
@@ -47,6 +49,7 @@ def test_closing_sends_what_is_left_and_ends_the_threads(tmp_path: Path) -> None
     assert keys(tmp_path) == [1]
 
 
+@pytest.mark.quick
 def test_a_database_in_memory_has_no_archive(tmp_path: Path) -> None:
     with Database.open() as database, pytest.raises(Error, match="in memory"):
         archiver_of(database).configure(location=str(tmp_path / "archive"))
@@ -147,6 +150,7 @@ def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
     assert len(keys(tmp_path)) == 100_000
 
 
+@pytest.mark.quick
 def test_a_load_that_goes_on_while_the_archive_is_set_again_comes_back_whole(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -171,6 +175,7 @@ def test_an_archive_that_was_emptied_is_filled_again(tmp_path: Path, monkeypatch
     assert keys(tmp_path) == [1]
 
 
+@pytest.mark.quick
 def test_a_clock_that_was_ahead_is_told_of_and_no_time_is_taken_for_another(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as database:
         database.gateway.merged_logs.pass_by(now_us() + 3_600_000_000)

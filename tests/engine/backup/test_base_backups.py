@@ -13,6 +13,7 @@ from duckraft.engine.errors import Error
 from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
 
 
+@pytest.mark.slow
 def test_a_later_backup_sends_only_what_has_changed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(base_backups, "PIECE_BYTES", 1 << 18)
     large = "CREATE TABLE large AS SELECT hash(range) AS k, hash(-range) AS v FROM range(600000)"
@@ -36,6 +37,7 @@ def test_a_piece_that_is_whole_and_another_one_is_refused(tmp_path: Path) -> Non
         pass
 
 
+@pytest.mark.slow
 def test_one_is_taken_of_a_shard_on_which_some_transaction_is_always_open(tmp_path: Path) -> None:
     table = "CREATE TABLE t (k INTEGER PRIMARY KEY, v INTEGER) SHARD BY HASH (k)"
     with open_archived(tmp_path, table, "INSERT INTO t VALUES (0, 0), (1, 0)", shards=1) as database:
@@ -68,6 +70,7 @@ def test_one_is_taken_of_a_shard_on_which_some_transaction_is_always_open(tmp_pa
         assert rows(session, "FROM t ORDER BY k") == expected
 
 
+@pytest.mark.slow
 def test_a_slow_store_keeps_no_definition_waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with open_archived(tmp_path, "CREATE TABLE t (k INTEGER)", "CREATE MACRO m() AS 1", shards=1) as database:
         session, put, once = database.session(), Objects.put, threading.Lock()

@@ -162,6 +162,7 @@ def shop(tmp_path: Path) -> Iterator[Shop]:
         yield shop
 
 
+@pytest.mark.slow
 def test_work_and_a_restart_go_on_without_the_store_and_it_gets_every_moment(
     tmp_path: Path, fault: Fault
 ) -> None:
@@ -181,6 +182,7 @@ def test_work_and_a_restart_go_on_without_the_store_and_it_gets_every_moment(
         shop.check()
 
 
+@pytest.mark.slow
 def test_a_kill_while_the_store_is_away_loses_nothing(shop: Shop) -> None:
     script = """if True:
         import os, signal, sys
@@ -205,6 +207,7 @@ def test_a_kill_while_the_store_is_away_loses_nothing(shop: Shop) -> None:
     shop.check()
 
 
+@pytest.mark.slow
 def test_a_base_backup_that_hangs_gives_way_to_checkpoints_and_ends_right(shop: Shop) -> None:
     shop.work()
     with ThreadPoolExecutor(1) as pool, hanging("/blocks/") as reached:
@@ -216,6 +219,7 @@ def test_a_base_backup_that_hangs_gives_way_to_checkpoints_and_ends_right(shop: 
     shop.check()
 
 
+@pytest.mark.slow
 def test_a_base_backup_that_hangs_stops_no_closing(shop: Shop) -> None:
     shop.work()
     with hanging("/blocks/") as reached:
@@ -228,6 +232,7 @@ def test_a_base_backup_that_hangs_stops_no_closing(shop: Shop) -> None:
     shop.check()
 
 
+@pytest.mark.slow
 def test_a_disk_that_others_fill_does_not_cost_the_little_that_waits(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -242,6 +247,7 @@ def test_a_disk_that_others_fill_does_not_cost_the_little_that_waits(
     shop.check()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["damaged", "missing"])
 def test_a_harmed_segment_of_the_spool_is_a_gap_and_keeps_nothing_else_back(shop: Shop, how: str) -> None:
     def harm_the_largest() -> None:
@@ -269,6 +275,7 @@ def harm(how: str, path: Path, other: Path) -> None:
         path.write_bytes(other.read_bytes() if how == "swapped" else path.read_bytes()[:-1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["bases", "blocks", "log"])
 def test_what_is_damaged_missing_or_swapped_is_named_and_nothing_is_restored(shop: Shop, part: str) -> None:
     shop.work()
@@ -290,6 +297,7 @@ def test_what_is_damaged_missing_or_swapped_is_named_and_nothing_is_restored(sho
     assert shop.restored() == shop.moments[max(shop.moments)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damaged", [0, 1])
 def test_a_damaged_manifest_costs_only_its_own_backup(shop: Shop, damaged: int) -> None:
     shop.archiver.back_up()
@@ -300,6 +308,7 @@ def test_a_damaged_manifest_costs_only_its_own_backup(shop: Shop, damaged: int) 
     shop.check()
 
 
+@pytest.mark.slow
 def test_a_backup_does_not_build_on_a_piece_that_has_gone(shop: Shop) -> None:
     for path in files_of(shop, "blocks"):
         path.unlink()
@@ -307,6 +316,7 @@ def test_a_backup_does_not_build_on_a_piece_that_has_gone(shop: Shop) -> None:
     shop.check()
 
 
+@pytest.mark.slow
 def test_a_backup_that_fails_leaves_the_room_to_the_log(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     write = DirectoryStore.write
 

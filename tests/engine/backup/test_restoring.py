@@ -59,6 +59,7 @@ STORY = [
 ]
 
 
+@pytest.mark.slow
 def test_each_moment_of_a_story_comes_back_as_it_was(tmp_path: Path) -> None:
     database = open_archived(tmp_path, TABLE)
     session, moments = database.session(), []
@@ -79,6 +80,7 @@ def test_each_moment_of_a_story_comes_back_as_it_was(tmp_path: Path) -> None:
             assert contents(session) == expected
 
 
+@pytest.mark.slow
 def test_a_moment_under_load_has_all_that_was_acknowledged_and_nothing_that_began_later(
     tmp_path: Path,
 ) -> None:
@@ -140,6 +142,7 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Three:
     return Three(path, timeline.objects, commits, before_us)
 
 
+@pytest.mark.slow
 def test_a_transaction_is_found_and_restored_with_or_without_it(three: Three) -> None:
     _, position = position_of(three.objects, three.commits[1].transaction)
     for last, expected in ((position, [(0,), (1,)]), (position - 1, [(0,)])):
@@ -156,6 +159,7 @@ def test_a_moment_before_or_behind_the_archive_is_refused_with_those_that_it_has
         assert (raised.value.sqlstate, (raised.value.detail or "").count("goes from")) == ("22023", 1)
 
 
+@pytest.mark.slow
 def test_a_restored_database_takes_changes_and_does_not_write_into_the_archive(three: Three) -> None:
     before = sorted((three.path / "archive").rglob("*"))
     with restored(three.path) as session:

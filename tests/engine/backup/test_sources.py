@@ -17,6 +17,8 @@ from duckraft.engine.storage.log_clock import now_us
 from tests.engine.backup.archived import archiver_of, files_in, restored, roll_back, rows, store_away
 from tests.engine.replication.in_process import Members, wait_for
 
+pytestmark = pytest.mark.slow
+
 _LOAD = "INSERT INTO t SELECT hash(range) // 2 FROM range(200000)"
 
 
@@ -58,6 +60,7 @@ def test_what_a_lost_primary_could_not_send_comes_from_the_next(members: Members
     assert (count(tmp_path, Target(loaded_us)), count(tmp_path, Target())) == (200_000, 200_009)
 
 
+@pytest.mark.quick
 def test_only_the_primary_keeps_the_archive_and_all_know_how_it_is(members: Members) -> None:
     primary = members.primary()
     primary.run("INSERT INTO t VALUES (1)")

@@ -24,6 +24,7 @@ def db(tmp_path: Path) -> Iterator[Archived]:
         yield made
 
 
+@pytest.mark.slow
 def test_rows_are_compared_as_of_one_commit_while_others_go_on(db: Archived) -> None:
     ends = threading.Event()
 
@@ -49,6 +50,7 @@ def test_rows_are_compared_as_of_one_commit_while_others_go_on(db: Archived) -> 
     assert 100 <= found[0].rows < found[1].rows
 
 
+@pytest.mark.slow
 def test_what_an_open_transaction_has_defined_is_no_difference(db: Archived) -> None:
     with db.database.session() as other:
         for sql in ("BEGIN", "CREATE TABLE u AS SELECT 1 AS k", "ALTER TABLE t DROP COLUMN v"):
@@ -66,6 +68,7 @@ def test_a_row_that_the_log_does_not_know_is_a_difference(db: Archived) -> None:
     assert error.detail.endswith(" rows with other values")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", ["blocks", "log"])
 def test_a_damaged_or_missing_object_is_named(db: Archived, folder: str) -> None:
     if folder == "blocks":

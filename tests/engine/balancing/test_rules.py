@@ -107,6 +107,7 @@ def test_a_node_is_freed_only_if_another_can_take_over() -> None:
     assert frees(state(nodes(4), [only]), "n3", only)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 90, 30))
 def test_whatever_happens_the_advice_comes_to_an_end_and_noise_does_not_wake_it(first: int) -> None:
     for seed in range(first, first + 30):

@@ -11,9 +11,10 @@ from duckraft.engine.coordination.store import Store
 from tests.engine.coordination.subjects import SUBJECTS, Subject
 
 _numbers = itertools.count(1)
+_PARAMETERS = [pytest.param(name, marks=pytest.mark.slow) if name == "etcd" else name for name in SUBJECTS]
 
 
-@pytest.fixture(scope="module", params=[pytest.param(name, marks=pytest.mark.slow) if name == "etcd" else name for name in SUBJECTS])
+@pytest.fixture(scope="module", params=_PARAMETERS)
 def subject(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Subject]:
     """Each store in turn."""
     with SUBJECTS[request.param](tmp_path_factory.mktemp(request.param)) as subject:

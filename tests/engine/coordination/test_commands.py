@@ -70,11 +70,13 @@ results: st.SearchStrategy[Result] = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(actions, retries)
 def test_a_command_comes_back(action: Action, retry: Retry | None) -> None:
     assert decode_command(encode_command(action, retry)) == (action, retry)
 
 
+@pytest.mark.slow
 @given(results)
 def test_a_result_comes_back(result: Result) -> None:
     assert decode_result(encode_result(result)) == result

@@ -17,6 +17,8 @@ from tests.engine.coordination.etcd_members import EtcdMember, etcd_cluster
 from tests.engine.coordination.patience import PATIENCE_S, until
 from tests.engine.coordination.subjects import next_change
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdMember]:

@@ -185,6 +185,7 @@ def test_what_may_be_repeated_is_asked_elsewhere(
     assert bad.requests >= 1
 
 
+@pytest.mark.slow
 @without_an_answer
 def test_what_may_not_be_repeated_is_sent_once(start: Start, gateway: Make, behave: Behaviour) -> None:
     bad, good = start(behave), start(serve)

@@ -44,6 +44,7 @@ def wait_for_keep_alive(store: Faulty) -> None:
         assert store.kept_alive.acquire(timeout=PATIENCE_S)
 
 
+@pytest.mark.slow
 def test_a_lease_lives_on_as_long_as_it_is_kept(store: Faulty, lease: KeptLease, clock: Clock) -> None:
     store.put(b"k", b"", lease.id)
     for _ in range(5):

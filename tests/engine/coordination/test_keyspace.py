@@ -80,6 +80,7 @@ def told(space: KeySpace, prefix: bytes = b"", from_revision: int = 1) -> list[C
     return list(space.changes(prefix, from_revision))
 
 
+@pytest.mark.slow
 @given(commands, st.integers(0, 30))
 def test_a_replica_from_a_snapshot_goes_on_like_the_one_it_was_taken_of(
     commands: list[bytes], at: int
@@ -92,6 +93,7 @@ def test_a_replica_from_a_snapshot_goes_on_like_the_one_it_was_taken_of(
     assert told(space) == told(restored)
 
 
+@pytest.mark.slow
 @given(commands)
 def test_the_changes_make_the_entries(commands: list[bytes]) -> None:
     space = filled(*commands)
@@ -106,6 +108,7 @@ def test_the_changes_make_the_entries(commands: list[bytes]) -> None:
     assert space.revision == len(told(space))
 
 
+@pytest.mark.slow
 @given(commands)
 def test_a_retried_command_changes_nothing_more(commands: list[bytes]) -> None:
     space = filled(encode_command(OpenSession()), *commands)

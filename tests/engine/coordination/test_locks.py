@@ -36,6 +36,7 @@ def test_a_lock_has_one_owner_at_a_time_and_its_token_grows(subject: Subject, na
     until(lambda: second in held_locks(other))
 
 
+@pytest.mark.slow
 def test_a_lock_lives_for_its_time_from_when_it_was_renewed(subject: Subject, name: str) -> None:
     held = take(subject.store, name, "ada", subject.ttl_s, time.time())
     assert held is not None

@@ -165,6 +165,7 @@ def test_a_store_that_is_closed_says_so(store: RaftStore) -> None:
     assert watch.poll(PATIENCE_S) is None
 
 
+@pytest.mark.slow
 def test_time_that_cannot_be_told_is_not_counted(
     store: RaftStore, node: OneNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -204,6 +205,7 @@ def at(nodes: Nodes) -> Iterator[Callable[[int], RaftStore]]:
 At = Callable[[int], RaftStore]
 
 
+@pytest.mark.slow
 def test_the_loss_of_a_leader_loses_and_doubles_nothing(nodes: Nodes, at: At) -> None:
     leader = nodes.leader().id
     store = at(leader % 3 + 1)
@@ -217,6 +219,7 @@ def test_the_loss_of_a_leader_loses_and_doubles_nothing(nodes: Nodes, at: At) ->
     assert [entry.version for entry in told] == list(range(1, 11))
 
 
+@pytest.mark.slow
 def test_without_a_quorum_only_what_may_be_stale_is_read(nodes: Nodes, at: At) -> None:
     leader = nodes.leader().id
     store = at(leader)
@@ -233,6 +236,7 @@ def test_without_a_quorum_only_what_may_be_stale_is_read(nodes: Nodes, at: At) -
     store.put(b"k", b"3", timeout_s=PATIENCE_S)
 
 
+@pytest.mark.slow
 def test_a_node_that_was_away_catches_up_by_a_snapshot(nodes: Nodes, at: At) -> None:
     leader = nodes.leader().id
     away = leader % 3 + 1

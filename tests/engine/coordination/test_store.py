@@ -266,6 +266,7 @@ def test_nothing_is_put_under_a_lease_that_is_over(store: Store, prefix: bytes) 
         store.keep_alive(lease.id)
 
 
+@pytest.mark.slow
 def test_a_lease_ends_when_nobody_keeps_it_alive(subject: Subject, prefix: bytes) -> None:
     def only_the_other_ends() -> bool:
         try:

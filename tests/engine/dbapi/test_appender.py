@@ -38,6 +38,7 @@ def test_an_appender_inserts_all_or_none(con: Connection) -> None:
     assert con.table("t").fetchall() == [(3, "none")]
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("place", PLACES)
 def test_rows_and_arrow_of_several_schemas_go_in_together(place: str) -> None:
     with connected(place) as connection:
@@ -61,6 +62,7 @@ def test_rows_and_arrow_of_several_schemas_go_in_together(place: str) -> None:
         assert keys(connection) == [1, 2, 3, 4, 5, 6]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("autocommit", [True, False])
 def test_a_flush_is_part_of_the_transaction_of_the_program(con: Connection, autocommit: bool) -> None:
     con.autocommit = autocommit

@@ -27,6 +27,7 @@ def test_it_gives_the_rows_of_its_last_execute_until_its_next_statement(con: Con
     assert cursor.fetchall() == [(2,), (3,)]
 
 
+@pytest.mark.slow
 def test_a_change_gives_its_count_but_not_to_a_cursor_of_pep_249(con: Connection) -> None:
     con.executemany("INSERT INTO t (k) VALUES (?)", [[1], [2]])
     assert (con.description, con.rowcount, con.fetchall(), con.fetchall(), con.rowcount) == (
@@ -40,6 +41,7 @@ def test_a_change_gives_its_count_but_not_to_a_cursor_of_pep_249(con: Connection
         con.cursor().execute("DELETE FROM t").fetchall()
 
 
+@pytest.mark.slow
 def test_rows_that_nobody_has_read_are_in_nobodys_way(con: Connection) -> None:
     con.execute("CREATE TYPE mood AS ENUM ('calm'); INSERT INTO t (k) FROM range(20_000)")
     con.execute("FROM t").fetchone()
@@ -51,6 +53,7 @@ def test_rows_that_nobody_has_read_are_in_nobodys_way(con: Connection) -> None:
         assert other.execute("SHOW TABLES").fetchall() == []
 
 
+@pytest.mark.slow
 def test_duplicates_of_one_that_only_reads_only_read(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path) as writer, duckraft.connect(tmp_path, True) as reader:
         writer.execute("CREATE TABLE t AS SELECT 1")

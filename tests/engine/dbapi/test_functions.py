@@ -17,6 +17,7 @@ def twice(number: int) -> int:
     return number * 2
 
 
+@pytest.mark.slow
 def test_what_a_function_has_written_is_there_after_a_crash_without_it(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db", shards=2) as connection:
         connection.create_function("twice", twice)

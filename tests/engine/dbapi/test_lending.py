@@ -30,6 +30,8 @@ from tests.proxy.serving import serving
 
 from .places import PLACES, connected
 
+pytestmark = pytest.mark.slow
+
 ITEMS = "items (id BIGINT PRIMARY KEY, name VARCHAR)"
 FILL = "INSERT INTO items VALUES (1, 'a'), (2, 'b'), (3, 'c')"
 ARROW = pa.table({"id": [2, 3, 4], "name": ["x", None, "z"]})
@@ -101,6 +103,7 @@ FRAMES: dict[str, Any] = {
 }
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("kind", FRAMES)
 def test_each_kind_has_the_types_and_values_that_duckdb_reads(reading: Connection, kind: str) -> None:
     def read(connection: Any) -> Any:
@@ -112,6 +115,8 @@ def test_each_kind_has_the_types_and_values_that_duckdb_reads(reading: Connectio
         assert read(reading) == read(plain)
 
 
+@pytest.mark.quick_cases(3)
+@pytest.mark.quick
 @pytest.mark.parametrize("in_transaction", [False, True])
 @pytest.mark.parametrize(
     ("statement", "table"),
@@ -207,12 +212,14 @@ def test_a_table_can_be_made_of_the_frame_of_its_name(ours: Connection) -> None:
     assert ours.execute("FROM made").fetchall() == [(2, "x")]
 
 
+@pytest.mark.quick
 def test_variables_that_differ_in_case_alone_are_not_confused(reading: Connection) -> None:
     arrow = ARROW.slice(1)  # noqa: F841
     with pytest.raises(ProgrammingError, match="cannot tell these variables apart"):
         reading.execute("FROM arrow a, ARROW b")
 
 
+@pytest.mark.quick
 def test_a_variable_is_never_changed(reading: Connection) -> None:
     df = ARROW  # noqa: F841
     for statement in ("DELETE FROM df", "INSERT INTO df FROM df", "DROP TABLE df"):
@@ -235,6 +242,7 @@ def test_only_a_temporary_view_can_be_over_a_variable(ours: Connection) -> None:
     assert ours.execute("FROM w").fetchall() == [(2,)]
 
 
+@pytest.mark.quick
 def test_rows_of_a_frame_outlast_the_next_statement(reading: Connection) -> None:
     df = pa.table({"id": range(10_000)})
     first = reading.execute("FROM df")
@@ -243,6 +251,7 @@ def test_rows_of_a_frame_outlast_the_next_statement(reading: Connection) -> None
     assert first.fetchall() == [(number,) for number in range(10_000)]
 
 
+@pytest.mark.quick
 def test_a_stream_can_be_named_twice(reading: Connection) -> None:
     rows = ARROW.to_reader()  # noqa: F841
     assert reading.execute("SELECT count(*) FROM rows a, rows b").fetchall() == [(9,)]
@@ -253,6 +262,7 @@ def test_rows_of_the_same_connection_can_be_registered(reading: Connection) -> N
     assert reading.execute("SELECT count(DISTINCT range) FROM earlier").fetchall() == [(100_000,)]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("last", ["('from df')", "((SELECT max(name) FROM df))"])
 def test_a_frame_is_found_in_a_long_text(reading: Connection, last: str) -> None:
     df = ARROW  # noqa: F841
@@ -262,6 +272,7 @@ def test_a_frame_is_found_in_a_long_text(reading: Connection, last: str) -> None
     assert found == [("z" if "SELECT" in last else "from df",)]
 
 
+@pytest.mark.quick
 def test_variables_can_be_switched_off(reading: Connection) -> None:
     with closing(reading.duplicate()) as connection:
         assert not connection.execute("SET python_enable_replacements = false").messages
@@ -322,6 +333,7 @@ def test_a_frame_needs_no_right_and_gives_none() -> None:
                 connection.execute("FROM df JOIN secret USING (id)")
 
 
+@pytest.mark.quick
 def test_a_session_does_not_look_at_variables() -> None:
     with Database.open() as database, database.session() as session, pytest.raises(ProgrammingError):
         session.execute("FROM ARROW")

@@ -45,6 +45,7 @@ def test_every_member_of_duckdb_is_there_or_says_that_it_is_not() -> None:
     assert {"sql", "connect", "CatalogException"} <= set(dir(duckraft))
 
 
+@pytest.mark.slow
 def test_functions_work_on_the_default_connection_or_on_that_given() -> None:
     with duckraft.connect() as first, duckraft.connect() as second:
         duckraft.set_default_connection(first)

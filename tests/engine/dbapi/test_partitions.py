@@ -25,6 +25,8 @@ from tests.proxy.serving import serving
 
 from .connecting import WAYS, connected
 
+pytestmark = pytest.mark.slow
+
 TABLES = {
     "t": (
         "SHARD BY HASH (k) SHARDS 4",
@@ -133,6 +135,8 @@ def state_of(run):
     return caught.value.sqlstate
 
 
+@pytest.mark.quick_cases(24)
+@pytest.mark.quick
 @pytest.mark.parametrize("sql", QUERIES)
 def test_the_parts_together_are_what_one_duckdb_answers(shared, plain, sql):
     expected = plain.sql(sql).to_arrow_table()
@@ -275,6 +279,7 @@ def test_other_processes_read_them(shared):
         assert state_of(pool.submit(Partition.to_arrow_table, parts[0]).result) == "55000"
 
 
+@pytest.mark.quick
 def test_readers_that_stop_early_cost_no_snapshot(connection):
     connection.execute("CREATE TABLE big SHARD BY HASH (k) SHARDS 1 AS SELECT range AS k FROM range(600000)")
     with connection.partitions("FROM big") as [part]:
@@ -293,6 +298,7 @@ def patiently(read):
                 raise
 
 
+@pytest.mark.quick
 def test_a_snapshot_that_errors_have_ended_is_never_replaced_by_a_newer_one(connection):
     with connection.partitions("SELECT v::INTEGER FROM t WHERE k = 3") as [part]:
         connection.execute("UPDATE t SET v = '1'")
@@ -312,6 +318,7 @@ def test_they_end_with_their_connection_but_not_with_the_last_mention_of_it():
     assert database.gateway.shared(registry.Registry).kept == {}
 
 
+@pytest.mark.quick
 def test_closing_leaves_no_file(tmp_path):
     with duckraft.connect(tmp_path) as connection:
         with connection.partitions("SELECT 1") as parts:
@@ -328,6 +335,7 @@ def test_a_session_has_only_so_many(connection, monkeypatch):
     assert len(connection.partitions("FROM t")) == 4
 
 
+@pytest.mark.quick
 def test_mistakes_are_told_as_of_the_query(shared):
     with pytest.raises(duckraft.ProgrammingError) as caught:
         shared.partitions("SELECT kk FROM t")
@@ -343,6 +351,7 @@ def test_mistakes_are_told_as_of_the_query(shared):
     assert shared.execute("SELECT count(*) FROM t").fetchall() == [(500,)]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("sql", "state"),
     [

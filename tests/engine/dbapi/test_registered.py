@@ -21,6 +21,7 @@ def con(request: pytest.FixtureRequest) -> Iterator[Connection]:
         yield connection
 
 
+@pytest.mark.slow
 def test_a_table_that_is_hidden_is_not_changed(con: Connection) -> None:
     con.register("u", con.sql("SELECT 77 AS a"))
     for sql in (
@@ -50,6 +51,7 @@ def test_a_table_that_is_hidden_is_not_changed(con: Connection) -> None:
     assert con.execute("DROP VIEW u; FROM u").fetchall() == [(1,)]
 
 
+@pytest.mark.slow
 def test_a_table_can_be_made_of_one_by_its_name(con: Connection) -> None:
     con.register("v", con.sql("SELECT 77 AS a"))
     with pytest.raises(duckraft.CatalogException, match="already exists"):
@@ -58,6 +60,7 @@ def test_a_table_can_be_made_of_one_by_its_name(con: Connection) -> None:
     assert con.unregister("v").execute("FROM v").fetchall() == [(78,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("replace", [False, True])
 def test_a_view_over_a_frame_hides_no_table(con: Connection, replace: bool) -> None:
     with pytest.raises(duckraft.CatalogException, match="already exists"):

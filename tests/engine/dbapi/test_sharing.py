@@ -15,6 +15,8 @@ import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DirectoryInUseError
 
+pytestmark = pytest.mark.slow
+
 
 def is_open(path: Path) -> bool:
     duckraft.connect(":memory:tidying").close()  # Connecting waits for what gives garbage back.
@@ -48,6 +50,7 @@ def test_a_name_in_memory_is_forgotten_with_its_last_connection() -> None:
         again.table("t")
 
 
+@pytest.mark.quick
 def test_options_that_conflict_are_refused(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path, threads=1, shards=2):
         duckraft.connect(tmp_path, config={"threads": "1"}, shards=2).close()
@@ -98,6 +101,7 @@ def test_what_a_program_has_got_outlives_its_connection(tmp_path: Path) -> None:
         assert again.execute("SELECT 1").fetchall() == [(1,)]
 
 
+@pytest.mark.quick
 def test_a_directory_that_was_removed_is_made_anew(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db", shards=1) as old:
         shutil.rmtree(tmp_path / "db")
@@ -105,6 +109,7 @@ def test_a_directory_that_was_removed_is_made_anew(tmp_path: Path) -> None:
             assert new.database is not old.database
 
 
+@pytest.mark.quick
 def test_nothing_is_made_to_be_read_only(tmp_path: Path) -> None:
     with pytest.raises(duckraft.IOException, match="no database in"):
         duckraft.connect(tmp_path / "typo", config={"access_mode": "READ_ONLY"})

@@ -17,6 +17,8 @@ import duckraft
 
 from .connecting import WAYS, connected
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(params=WAYS)
 def connection(request):
@@ -129,6 +131,7 @@ def test_it_is_part_of_the_transaction(connection):
     assert rows(connection) == [(2, "none")]
 
 
+@pytest.mark.quick
 def test_a_block_that_forgets_the_commit_says_so(connection):
     with pytest.raises(duckraft.ProgrammingError, match="not committed"), connection.sink("t") as sink:
         receipt = sink.write(keys(1))
@@ -137,6 +140,7 @@ def test_a_block_that_forgets_the_commit_says_so(connection):
     assert rows(connection) == []
 
 
+@pytest.mark.quick
 def test_it_is_committed_once_and_only_with_its_own_receipts(connection):
     with connection.sink("t") as sink, connection.sink("t") as other:
         own, foreign = sink.write(keys(1)), other.write(keys(2))
@@ -151,6 +155,7 @@ def test_it_is_committed_once_and_only_with_its_own_receipts(connection):
     assert rows(connection) == [(1, "none")]
 
 
+@pytest.mark.quick
 def test_mistakes_are_told_before_any_work(connection):
     assert state_of(lambda: connection.sink("nowhere")) == "42P01"
     assert state_of(lambda: connection.sink("t (k) VALUES (1); --")) == "42602"

@@ -17,6 +17,8 @@ from tests.engine.backup.stream.following import archived, brief, copies, run
 from tests.proxy.serving import serving
 from tests.shell.support import command_line, environment
 
+pytestmark = pytest.mark.slow
+
 PATIENCE_S = 60
 ROWS = 16_000
 
@@ -61,6 +63,7 @@ def test_a_server_that_stops_in_the_middle_of_a_transaction_costs_and_repeats_no
     wait_until_tidy(own)
 
 
+@pytest.mark.quick
 def test_kill_ends_a_subscription_for_good_and_so_does_a_server_that_stays_away(own):
     with serving(own.database, LinesConnection) as server, duckraft.connect(url_of(server)) as connection:
         killed, left = connection.subscribe("t"), connection.subscribe("main.t", patience_s=0.1)

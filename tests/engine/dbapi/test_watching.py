@@ -69,6 +69,7 @@ except KeyboardInterrupt:
 """
 
 
+@pytest.mark.slow
 def test_ctrl_c_cancels_the_statement_and_leaves_the_connection_whole() -> None:
     root = Path(duckraft.__file__).parent.parent
     ended = subprocess.run(

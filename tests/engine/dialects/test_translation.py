@@ -70,6 +70,7 @@ def test_columns_are_called_as_in_postgresql(session: Session) -> None:
         assert " ".join(column.name for column in session.execute(sql).columns) == names
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_plans_are_those_of_the_translated_text(session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
@@ -81,6 +82,7 @@ def test_plans_are_those_of_the_translated_text(session: Session) -> None:
     assert rows(session, question) == [(0, 4), (1, 4), (2, 2)]
 
 
+@pytest.mark.slow
 def test_the_session_at_the_primary_gets_duckdbs_sql_and_translates_nothing() -> None:
     with two_nodes() as node, node.database.session() as session:
         session.execute(POSTGRESQL)
@@ -91,6 +93,7 @@ def test_the_session_at_the_primary_gets_duckdbs_sql_and_translates_nothing() ->
         assert rows(session, "SELECT id FROM t WHERE id > 5") == [(10,)]
 
 
+@pytest.mark.slow
 def test_a_user_a_connection_and_a_server_set_it(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database, database.session() as session:
         session.execute("CREATE USER ada PASSWORD 'sesame'")
@@ -127,6 +130,7 @@ def test_a_user_a_connection_and_a_server_set_it(tmp_path: Path) -> None:
             assert client.execute(HALF).fetchall() == [(3,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_what_a_protocols_client_prepares_keeps_its_meaning(database: Database) -> None:
     with serving(database, PostgresConnection) as running:
@@ -169,6 +173,7 @@ def test_nothing_changes_where_both_mean_the_same() -> None:
     assert in_duckdb("SELECT 7/2", Dialect.DUCKDB) is None
 
 
+@pytest.mark.slow
 def test_a_key_that_is_given_twice_is_refused_at_the_primary_too() -> None:
     twice = "INSERT INTO t VALUES (9, 'a'), (9, 'b') ON CONFLICT (id) DO UPDATE SET n = excluded.n"
     with two_nodes() as node, node.database.session() as session:
@@ -181,6 +186,7 @@ def test_a_key_that_is_given_twice_is_refused_at_the_primary_too() -> None:
         )
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_monitoring_tells_what_the_client_wrote(session: Session, database: Database) -> None:
     session.execute(POSTGRESQL)

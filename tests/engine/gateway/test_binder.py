@@ -40,6 +40,7 @@ def _attached_macro(session: Session, path: Path) -> None:
     session.execute(f"ATTACH '{path}' AS other")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("make", [_macro, _temporary_macro, _attached_macro])
 def test_a_macro_that_hides_a_function_is_noticed(
     database: Database, tmp_path: Path, make: Callable[[Session, Path], None]

@@ -64,6 +64,7 @@ def test_old_runs_are_forgotten(runs: ChecksumRuns) -> None:
     assert sqlstate_of(lambda: runs.result("0", 0.01)) == "57P03"
 
 
+@pytest.mark.slow
 def test_closing_ends_what_runs(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE large (v VARCHAR) SHARD BY EVENLY")
     session.execute("INSERT INTO large SELECT repeat('x', 1000) FROM range(300_000)")

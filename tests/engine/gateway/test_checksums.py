@@ -36,6 +36,7 @@ def test_every_part_of_every_table_has_one(database: Database, filled: Session) 
     assert decode(encode(found)) == found
 
 
+@pytest.mark.slow
 def test_they_are_those_of_the_moment_whatever_is_committed_afterwards(
     database: Database, filled: Session
 ) -> None:
@@ -46,6 +47,7 @@ def test_they_are_those_of_the_moment_whatever_is_committed_afterwards(
             assert before.checksums() == same.checksums() != after.checksums()
 
 
+@pytest.mark.slow
 def test_rows_that_came_another_way_have_the_same(
     tmp_path: Path, database: Database, filled: Session
 ) -> None:
@@ -67,6 +69,7 @@ def test_a_database_without_tables_has_none(database: Database) -> None:
         assert moment.checksums() == {}
 
 
+@pytest.mark.slow
 def test_what_is_not_committed_does_not_count(database: Database, filled: Session) -> None:
     with Moment(database.gateway) as moment:
         committed = moment.checksums()
@@ -76,6 +79,7 @@ def test_what_is_not_committed_does_not_count(database: Database, filled: Sessio
         assert moment.checksums() == committed
 
 
+@pytest.mark.slow
 def test_it_can_be_cancelled_before_and_while_it_works(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (v VARCHAR) SHARD BY EVENLY")
     session.execute("INSERT INTO t SELECT repeat('x', 1000) FROM range(300_000)")

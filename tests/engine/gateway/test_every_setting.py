@@ -17,6 +17,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.slow
+
 VALUES = {
     "Calendar": "'japanese'",
     "TimeZone": "'Asia/Tokyo'",
@@ -157,6 +159,7 @@ def test_every_pragma_runs_or_is_refused(session: Session) -> None:
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 
 
+@pytest.mark.quick
 def test_each_refusal_has_a_reason_and_a_way(session: Session) -> None:
     for name in REFUSED:
         error = error_of(session, f"SET {name} = {VALUES[name]}")
@@ -266,6 +269,7 @@ def test_a_timeout_that_is_too_short_for_anything_can_be_lengthened(
     assert rows(session, "SHOW statement_timeout") == [("20s",)]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(("given", "shown"), [("true", "on"), ("ON", "on"), ("1", "on"), ("off", "off")])
 def test_whether_transactions_only_read_is_a_boolean(session: Session, given: str, shown: str) -> None:
     session.execute(f"SET default_transaction_read_only = {given}")
@@ -273,6 +277,7 @@ def test_whether_transactions_only_read_is_a_boolean(session: Session, given: st
     assert session.context.connections.transactions.default_read_only is (shown == "on")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("given", "shown"),
     [
@@ -287,6 +292,7 @@ def test_the_level_of_new_transactions(session: Session, given: str, shown: str)
     assert session.context.default_isolation == shown
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [

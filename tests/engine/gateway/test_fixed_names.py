@@ -47,6 +47,7 @@ DEFINITIONS = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("reopen", [False, True])
 def test_temporary_twins_change_nothing(tmp_path: Path, reopen: bool) -> None:
@@ -153,6 +154,7 @@ def test_the_text_of_any_view_is_listed(session: Session, name: str, query: str)
     assert texts == [(f"CREATE VIEW {name} AS {query};",)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_no_view_is_lost_for_its_full_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Database.open(tmp_path, shards=2) as database:

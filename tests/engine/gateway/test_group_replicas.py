@@ -57,6 +57,7 @@ def firing(database: Database) -> dict[str, object]:
     return {name: look.value for name, look in looks.items() if look.is_true}
 
 
+@pytest.mark.slow
 def test_each_group_that_answers_tells_its_replicas(database: Database, groups: Groups) -> None:
     database.replication.create_group("west", ["n3"])
     groups.lost.add("west")
@@ -78,6 +79,7 @@ def test_metrics_tell_what_is_missing_behind_or_not_well(database: Database, gro
     assert 'duckraft_group_replica_health_ratio{group="east",node="n2"} 0.8' in told
 
 
+@pytest.mark.slow
 def test_alerts_name_group_and_node(database: Database, groups: Groups) -> None:
     assert firing(database) == {}
     groups.absent.add("n3")
@@ -92,6 +94,7 @@ def test_alerts_name_group_and_node(database: Database, groups: Groups) -> None:
     }
 
 
+@pytest.mark.slow
 def test_a_drained_node_is_not_missed_but_a_removed_one_is(database: Database, groups: Groups) -> None:
     groups.absent.add("n3")
     database.failover.drain("n3")

@@ -7,6 +7,8 @@ import pytest
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def tables(session: Session) -> None:

@@ -17,6 +17,8 @@ from tests.engine.backup.archived import archiver_of, contents, open_archived, r
 from tests.engine.transactions.crash_child import SHARDS, TABLES
 from tests.engine.transactions.test_crashes import run
 
+pytestmark = pytest.mark.slow
+
 TABLE = "CREATE TABLE t (k INTEGER) SHARD BY HASH (k)"
 
 
@@ -58,6 +60,7 @@ def test_commits_behind_a_restart_with_a_clock_that_went_back_are_archived(
         assert rows(session, "FROM t") == [(2,)]
 
 
+@pytest.mark.quick
 def test_a_catalog_that_could_not_be_saved_is_not_archived(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

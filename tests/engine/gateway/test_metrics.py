@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from duckraft.engine.database import Database
@@ -28,6 +29,7 @@ def test_names_follow_the_conventions_of_prometheus() -> None:
         assert one.help.endswith(".")
 
 
+@pytest.mark.slow
 def test_every_metric_can_be_read_and_parsed(database: Database, session: Session) -> None:
     database.gateway.cluster = FakeCluster()
     database.gateway.monitor.cluster_events["primary"] += 1
@@ -51,6 +53,7 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
     }
 
 
+@pytest.mark.slow
 def test_sql_reads_the_same_figures(session: Session) -> None:
     session.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
     session.execute("INSERT INTO t SELECT range FROM range(100)")

@@ -86,6 +86,7 @@ def test_a_transaction_in_doubt_is_not_moot(database: Database, session: Session
     transaction.state = State.ACTIVE
 
 
+@pytest.mark.slow
 def test_a_lock_is_moot_until_somebody_waits_for_it(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t AS SELECT 1 AS a")
     session.execute("BEGIN")

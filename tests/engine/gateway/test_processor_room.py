@@ -58,6 +58,7 @@ def test_quotas_of_containers_are_found(tmp_path, monkeypatch, membership, files
     assert [found for name, found in usage().items() if name != "machine"] == quotas
 
 
+@pytest.mark.slow
 def test_what_this_process_works_is_used_of_the_machine():
     before_s, ends_s = usage()["machine"][0], time.process_time() + 0.5
     while time.process_time() < ends_s:

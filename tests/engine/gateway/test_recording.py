@@ -30,6 +30,7 @@ def test_work_that_fails_is_not_under_way_any_more() -> None:
         assert not recorder.under_way
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("binding", "expected"),
     [

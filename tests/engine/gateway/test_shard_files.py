@@ -25,6 +25,7 @@ def ensure(database: Database, *numbers: int) -> None:
         database.gateway.shard_files.ensure(numbers)
 
 
+@pytest.mark.slow
 def test_transactions_may_begin_at_each_step_and_stay_open(database: Database, monkeypatch) -> None:
     execute, readers = duck.execute, []
 

@@ -22,6 +22,8 @@ from duckraft.engine.running.reading import queries
 from duckraft.engine.session import Session
 from tests.differential.harness import connect_plain
 
+pytestmark = pytest.mark.slow
+
 BOUNDS = "VALUES LESS THAN (100), VALUES LESS THAN (200), VALUES LESS THAN (300), MAXVALUE"
 ROWS = "SELECT i, i * 10, TIMESTAMP '2024-01-01' + INTERVAL (i) HOUR, 'name ' || i FROM range(400) r(i)"
 LATE = "SELECT count(*) FROM events WHERE n >= 90000"
@@ -82,6 +84,7 @@ def test_bounds_are_those_of_the_rows(session: Session) -> None:
     ]
 
 
+@pytest.mark.quick
 def test_shards_that_have_no_row_for_a_condition_are_left_out(session: Session) -> None:
     plan = session.plan("SELECT count(*) FROM events WHERE moment >= '2024-01-10' AND moment < '2024-01-11'")
     assert plan.routes[0].shards == (2,)
@@ -289,6 +292,7 @@ def test_bounds_that_were_read_while_a_change_committed_are_not_kept(
     assert answer(session, LATE) == [(1,)]
 
 
+@pytest.mark.quick
 def test_a_change_between_planning_and_running_is_seen(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -48,6 +48,7 @@ def test_the_constraint_is_told(
     assert (error.sqlstate, error.violated) == (sqlstate, Violated("main", "t", constraint, column))
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_names_stay_when_the_table_changes(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:

@@ -16,6 +16,8 @@ from duckraft.engine.measuring.uses import Use
 from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 RANGES = "SHARD BY RANGE (k) (VALUES LESS THAN (100), (200), MAXVALUE)"
 
 
@@ -52,6 +54,7 @@ def test_the_uses_of_all_nodes_count_for_the_group_that_has_their_keys(home: Dat
     assert sorted((one.parts, one.bytes) for one in table.shards) == [(1, 800), (2, 1600)]
 
 
+@pytest.mark.quick
 def test_tables_that_move_together_are_one_for_the_rules(home: Database) -> None:
     for name in ("t", '"u v"'):
         home.queries.run(f"CREATE TABLE {name} (k BIGINT) {RANGES}")
@@ -89,6 +92,7 @@ def test_tables_that_were_placed_or_have_foreign_keys_count_as_pinned(home: Data
     assert [table.name for table in survey(home.gateway).tables.values() if not table.is_pinned] == ["free"]
 
 
+@pytest.mark.quick
 def test_keys_of_a_table_as_it_was_are_passed_over(home: Database) -> None:
     home.queries.run(f"CREATE TABLE t (k BIGINT) {RANGES}")
     stale = [use(1)._replace(key=["text"]), use(1)._replace(key=[1, 2]), use(None)._replace(parts=[2, 7])]

@@ -25,6 +25,7 @@ def sample(text: bytes, name: str, **labels: str) -> float | None:
     return None
 
 
+@pytest.mark.slow
 def test_statements_are_counted_by_kind_and_outcome(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
     session.execute("INSERT INTO t VALUES (1), (2)")

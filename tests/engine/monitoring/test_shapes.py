@@ -42,6 +42,7 @@ def test_a_shape_shows_no_values() -> None:
     assert (shape.statement, shape.kind) == ("SELECT * FROM t WHERE a IN (?, …) AND b = ? AND c = ?", "query")
 
 
+@pytest.mark.slow
 def test_any_number_of_texts_and_any_length_take_bounded_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shapes, "MOST_TEXTS", 10)
     known = Shapes()

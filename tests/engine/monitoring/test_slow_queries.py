@@ -35,6 +35,7 @@ def last(session: Session, columns: str) -> tuple[Any, ...]:
     return session.execute(asked).fetchall()[0]
 
 
+@pytest.mark.slow
 def test_a_slow_query_has_its_plan_and_the_next_one_the_work_of_each_shard(logging_all: Session) -> None:
     columns = "statement, rows, plan, [s.shard FOR s IN shards_ms]"
     for number, measured in (1, []), (2, [0, 1, 2]):
@@ -56,6 +57,7 @@ def test_a_statement_for_one_shard_and_a_change_tell_their_shards(logging_all: S
     assert last(logging_all, "rows, plan, len(shards_ms)") == (100, None, 3)
 
 
+@pytest.mark.slow
 def test_an_error_and_a_wait_are_told(database: Database, logging_all: Session) -> None:
     with pytest.raises(Error):
         logging_all.execute("SELECT nosuch FROM t")
@@ -68,6 +70,7 @@ def test_an_error_and_a_wait_are_told(database: Database, logging_all: Session) 
     assert last(logging_all, "error, wait_ms > 0 AND wait_ms <= duration_ms") == ("55P03", True)
 
 
+@pytest.mark.slow
 def test_the_threshold_changes_for_all_sessions_while_they_run(
     database: Database, logging_all: Session
 ) -> None:
@@ -97,6 +100,7 @@ def test_values_that_cannot_be_are_refused(session: Session, setting: str) -> No
     assert caught.value.sqlstate == "22023"
 
 
+@pytest.mark.slow
 def test_masked_values_are_nowhere(database: Database, logging_all: Session) -> None:
     # Values so long that no time or count has the same digits.
     logging_all.execute("SET slow_query_values = masked")

@@ -61,6 +61,7 @@ def test_of_too_many_shapes_the_costly_ones_stay_and_the_sums_are_right() -> Non
     assert calls(list(small.figures())) == 1000
 
 
+@pytest.mark.slow
 def test_a_hundred_thousand_shapes_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tally, "MOST_SHAPES", 200)
     tallies = Tallies()

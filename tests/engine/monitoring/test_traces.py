@@ -61,6 +61,7 @@ def _shards(parts: list[ReadableSpan]) -> set[str]:
     return {str((part.attributes or {})["duckraft.shard"]) for part in parts}
 
 
+@pytest.mark.slow
 def test_a_span_tells_of_a_statement_without_its_values(traced: Callable[..., Trace]) -> None:
     span, parts = traced("SELECT b FROM t WHERE a = 7 -- lucky")
     attributes = dict(span.attributes or {})
@@ -87,16 +88,19 @@ def test_a_change_has_a_span_for_each_shard_and_each_phase_of_its_commit(
     assert times[-1] <= span.end_time
 
 
+@pytest.mark.slow
 def test_a_list_of_rows_has_spans_for_the_phases_of_its_commit(traced: Callable[..., Trace]) -> None:
     _, parts = traced(f"INSERT INTO t VALUES {', '.join(f'({number}, 1)' for number in range(9))}")
     assert [part.name for part in parts] == ["prepare", "decide", "apply"]
 
 
+@pytest.mark.slow
 def test_a_commit_has_its_phases(traced: Callable[..., Trace]) -> None:
     span, parts = traced("BEGIN", "UPDATE t SET b = 4 WHERE a = 1", "COMMIT")
     assert (span.name, [part.name for part in parts]) == ("COMMIT", ["commit"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "before",
     [
@@ -118,6 +122,7 @@ def test_a_statement_that_fails_tells_its_sqlstate(traced: Callable[..., Trace])
     assert (span.status.status_code, (span.attributes or {})["error.type"]) == (StatusCode.ERROR, "42P01")
 
 
+@pytest.mark.slow
 def test_what_is_no_sql_does_not_name_spans(traced: Callable[..., Trace]) -> None:
     assert traced("SELEKT 1")[0].name == "statement"
 

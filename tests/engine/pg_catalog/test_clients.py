@@ -18,6 +18,7 @@ _QUERIES = [
 ]
 
 
+@pytest.mark.quick_cases(22)
 @pytest.mark.parametrize("query", _QUERIES)
 def test_what_a_client_asks_is_answered(ask: Asking, query: dict[str, Any]) -> None:
     oid = str(ask("SELECT 'orders'::regclass::oid")[0][0])

@@ -10,6 +10,7 @@ from duckraft.engine.pg_catalog import filling
 from tests.engine.pg_catalog.support import Asking
 
 
+@pytest.mark.slow
 def test_a_table_is_renamed_meanwhile(empty: Asking, monkeypatch: pytest.MonkeyPatch) -> None:
     empty("CREATE TABLE old AS SELECT 'text' AS a")
     statistics, renamed = empty.session.context.gateway.statistics, list[bool]()

@@ -7,6 +7,7 @@ import pytest
 from tests.engine.pg_catalog.support import Asking
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("written", "shown", "told"),
     [

@@ -67,6 +67,7 @@ def test_constraints_have_keys_and_definitions(ask: Asking) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_an_index_is_defined_by_columns_or_expressions(empty: Asking) -> None:
     empty.session.execute('CREATE TABLE t (id INTEGER PRIMARY KEY, "Odd one" VARCHAR, n INTEGER)')
     empty.session.execute('CREATE INDEX mixed ON t (lower("Odd one"), n, "Odd one")')
@@ -84,6 +85,7 @@ def test_a_view_and_its_definition(ask: Asking) -> None:
     assert definition == " SELECT id, total FROM orders WHERE (total > 100);"
 
 
+@pytest.mark.slow
 def test_main_is_called_public_unless_there_is_a_schema_of_this_name(empty: Asking) -> None:
     empty.session.execute("CREATE TABLE t (id INTEGER)")
     question = (
@@ -108,6 +110,7 @@ def test_comments_are_found_by_what_they_are_about(ask: Asking) -> None:
     assert rows == [("people who buy", "full name", None)]
 
 
+@pytest.mark.slow
 def test_enums_sequences_and_functions(ask: Asking) -> None:
     labels = ask("SELECT enumlabel FROM pg_enum WHERE enumtypid = 'mood'::regtype ORDER BY enumsortorder")
     assert labels == [("sad",), ("ok",), ("happy",)]
@@ -116,6 +119,7 @@ def test_enums_sequences_and_functions(ask: Asking) -> None:
     assert function == ("a", "f")
 
 
+@pytest.mark.slow
 def test_columns_of_an_enum_have_its_type(empty: Asking) -> None:
     empty.session.execute("CREATE SCHEMA s2")
     empty.session.execute("CREATE TYPE mood AS ENUM ('it''s sad', 'ok')")
@@ -143,6 +147,7 @@ def test_columns_of_an_enum_have_its_type(empty: Asking) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_rows_and_bytes_follow_the_table(empty: Asking) -> None:
     question = "SELECT reltuples, pg_relation_size(oid) FROM pg_class WHERE relname = 't'"
     empty.session.execute("CREATE TABLE t (id BIGINT PRIMARY KEY)")
@@ -151,6 +156,7 @@ def test_rows_and_bytes_follow_the_table(empty: Asking) -> None:
     assert empty(question) == [(500, 4000)]
 
 
+@pytest.mark.slow
 def test_a_definition_is_seen_by_the_next_question(empty: Asking) -> None:
     question = "SELECT tablename FROM pg_tables WHERE schemaname = 'public'"
     assert empty(question) == []
@@ -162,6 +168,7 @@ def test_a_definition_is_seen_by_the_next_question(empty: Asking) -> None:
     assert empty(question) == []
 
 
+@pytest.mark.slow
 def test_the_catalog_can_be_asked_within_a_transaction(empty: Asking) -> None:
     empty.session.execute("CREATE TABLE t (id INTEGER)")
     empty.session.execute("BEGIN")
@@ -182,6 +189,7 @@ def test_roles_own_and_were_granted(empty: Asking) -> None:
     assert (owner, acl) == ("duckraft", ["ann=rw/duckraft"])
 
 
+@pytest.mark.slow
 def test_rights_are_told_of_who_asks_and_of_others(empty: Asking) -> None:
     for sql in (
         "CREATE TABLE t (id INTEGER)",
@@ -209,6 +217,7 @@ def test_without_users_everybody_may_everything(ask: Asking) -> None:
     assert ask("SELECT has_table_privilege('whoever', 'orders', 'DELETE')") == [(True,)]
 
 
+@pytest.mark.slow
 def test_passwords_are_not_shown(empty: Asking) -> None:
     empty.session.execute("CREATE USER ann PASSWORD 'a secret of ann'")
     assert empty("SELECT DISTINCT rolpassword FROM pg_authid") == [(None,)]
@@ -230,6 +239,7 @@ def test_letters_of_the_catalog_are_told_as_char(ask: Asking) -> None:
     assert pg_type(kind).oid == CHAR
 
 
+@pytest.mark.quick_cases(79)
 @pytest.mark.parametrize("name", sorted(relations()))
 def test_every_relation_can_be_read(ask: Asking, name: str) -> None:
     relation = relations()[name]
@@ -237,6 +247,7 @@ def test_every_relation_can_be_read(ask: Asking, name: str) -> None:
     assert ask.names(f"SELECT * FROM {schema}.{relation.name}") == [column for column, _ in relation.columns]
 
 
+@pytest.mark.slow
 def test_every_built_in_type_has_the_name_it_is_found_by(ask: Asking) -> None:
     shown = dict(
         ask("SELECT oid, format_type(oid, NULL) FROM pg_type WHERE typnamespace = 11 AND typtype <> 'c'")
@@ -289,6 +300,7 @@ def test_what_depends_on_what_is_told(ask: Asking) -> None:
     assert rows == [("orders",)]
 
 
+@pytest.mark.slow
 def test_what_numbers_a_column_is_found(empty: Asking) -> None:
     empty('CREATE SEQUENCE "Tags_id_seq"')
     empty("""CREATE TABLE "Tags" (id INTEGER DEFAULT nextval('"Tags_id_seq"'), n INTEGER DEFAULT 1)""")

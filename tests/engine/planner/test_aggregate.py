@@ -70,6 +70,7 @@ def sharded() -> Iterator[Sharded]:
         yield sharded
 
 
+@pytest.mark.quick_cases(18)
 @pytest.mark.parametrize("call", CALLS, ids=str)
 def test_an_aggregate_answers_as_on_one_duckdb(
     call: Call, sharded: Sharded, plain: duckdb.DuckDBPyConnection
@@ -135,6 +136,7 @@ def test_every_aggregate_of_duckdb_is_known_and_called(plain: duckdb.DuckDBPyCon
     assert {call.name for call in CALLS} | OTHERS == there
 
 
+@pytest.mark.slow
 def test_the_manual_says_what_the_planner_does(sharded: Sharded, plain: duckdb.DuckDBPyConnection) -> None:
     written = PAGE.read_text()
     head = re.escape(HEAD)

@@ -33,6 +33,7 @@ def shape_of(session: Session, sql: str) -> int | None:
     return session.database.plans.shard(sql, None, session.database.catalog.version)
 
 
+@pytest.mark.slow
 def test_a_known_shape_finds_the_row_of_every_other_key(session: Session) -> None:
     session.execute("SELECT v FROM t WHERE k = 0")
     for key in range(ROWS):
@@ -49,6 +50,7 @@ def test_a_known_shape_finds_negative_and_quoted_literals(session: Session) -> N
     assert session.execute("SELECT v FROM t WHERE k = '7'").fetchall() == [("v7",)]
 
 
+@pytest.mark.slow
 def test_parameters_route_each_execution_anew(session: Session) -> None:
     for key in range(ROWS):
         assert session.execute("SELECT v FROM t WHERE k = ?", [key]).fetchall() == [(f"v{key}",)]
@@ -73,6 +75,7 @@ def test_keys_on_several_shards_are_planned_anew(session: Session) -> None:
     assert found == [("v2",), ("v3",)]
 
 
+@pytest.mark.slow
 def test_a_change_of_definitions_makes_every_plan_stale(session: Session) -> None:
     sql = "SELECT count(*) FROM t WHERE k = 3"
     session.execute(sql)
@@ -96,6 +99,7 @@ def test_the_cache_is_bounded(session: Session) -> None:
     assert cache.plan(texts[2], None, version) is None
 
 
+@pytest.mark.slow
 def test_a_plan_is_kept_for_values_of_the_same_types_that_need_the_same_shards(session: Session) -> None:
     session.execute(
         "CREATE TABLE r (k INTEGER, v INTEGER) SHARD BY RANGE (k) (VALUES LESS THAN (10), (20), MAXVALUE)"
@@ -109,6 +113,7 @@ def test_a_plan_is_kept_for_values_of_the_same_types_that_need_the_same_shards(s
     assert session.plan(sql, [12, [1]]) is not kept
 
 
+@pytest.mark.slow
 def test_a_kept_plan_is_not_used_for_values_of_which_only_the_rewritten_statement_knows(
     session: Session,
 ) -> None:
@@ -136,6 +141,7 @@ def test_numbers_of_another_width_need_another_plan() -> None:
     assert plan_key("?", [-(2**31)]) == keys[0]
 
 
+@pytest.mark.slow
 def test_a_plan_that_is_kept_late_leads_no_query_of_a_newer_layout_to_another_shard(session: Session) -> None:
     sql, plans = "SELECT v FROM t WHERE k = ?", session.database.plans
     late = queries._planned(session.context, sql, [0])

@@ -57,6 +57,7 @@ def test_summarize_and_table_read_a_whole_table(
     assert [(row[0], row[10]) if len(row) == 12 else row for row in found] == rows
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "listed"),
     [

@@ -46,6 +46,7 @@ def test_on_one_shard_it_is_duckdbs(session: Session, placement: str) -> None:
             assert sorted(got) == sorted(expected) or not sql.startswith(("SELECT", "FROM")), sql
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("placement", ["SHARD BY HASH (a)", "SHARD BY EVENLY"])
 def test_over_shards_it_stays_with_its_row(session: Session, placement: str) -> None:
     session.execute(f"CREATE TABLE t (a INTEGER) {placement}")

@@ -9,6 +9,7 @@ from duckraft.engine.planner.split import MOST_GROUPS, MOST_REPEATED_ROWS
 from duckraft.engine.planner.tier import Tier
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("groups", "tier"), [(10, Tier.SPLIT), (MOST_GROUPS * 8, Tier.GATHER)])
 def test_aggregates_with_many_groups_are_made_once(groups: int, tier: Tier) -> None:
     with Database.open() as database, database.session() as session:
@@ -34,6 +35,7 @@ def test_groups_by_parts_of_a_date_are_made_on_the_shards(group: str) -> None:
         assert sum(count for _, count in session.execute(query).fetchall()) == 4000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("binding", ["attached", "streamed"])
 def test_a_macro_with_the_name_of_an_aggregate_does_not_merge_parts(binding: str) -> None:
     with Database.open(shards=4) as database, database.session() as session, database.session() as other:
@@ -64,6 +66,7 @@ def test_a_shard_does_not_say_what_its_database_is_called() -> None:
         assert session.execute(query).fetchall() == [(20,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("binding", ["attached", "streamed"])
 def test_distinct_on_sees_the_groups_of_all_shards(binding: str) -> None:
     with Database.open(shards=4) as database, database.session() as session:
@@ -119,6 +122,7 @@ def test_aggregates_that_only_look_alike_are_several() -> None:
         assert session.execute("SELECT 1 FROM t HAVING true LIMIT 10").fetchall() == [(1,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("query", "expected"),
     [
@@ -148,6 +152,7 @@ def test_group_by_all_does_not_group_by_constants(query, expected) -> None:
         assert session.execute(query).fetchall() == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("days", "tier"), [(10, Tier.SPLIT), (MOST_REPEATED_ROWS, Tier.GATHER)])
 def test_a_large_reference_table_is_joined_once_and_not_on_each_shard(days: int, tier: Tier) -> None:
     with Database.open(shards=4) as database, database.session() as session:

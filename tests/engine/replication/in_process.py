@@ -162,3 +162,8 @@ def wait_for(found: Callable[[], T | None]) -> T:
         assert time.monotonic() < deadline_s, "waited in vain"
         time.sleep(0.005)
     return result
+
+
+def others(members: Members, primary: Member) -> list[Member]:
+    """The running members beside the primary."""
+    return [each for each in members.running.values() if each is not primary]

@@ -52,6 +52,7 @@ def test_a_commit_is_asynchronous_if_all_its_tables_are() -> None:
     assert not rule.is_asynchronous(())
 
 
+@pytest.mark.slow
 def test_a_statement_whose_time_is_up_waits_for_no_replica(tmp_path: Path) -> None:
     with Members(tmp_path, shards=1) as members:
         primary = members.primary()

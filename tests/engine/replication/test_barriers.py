@@ -24,6 +24,7 @@ def _sure(members: Members) -> Member:
     return primary
 
 
+@pytest.mark.slow
 def test_a_primary_that_hands_over_is_not_sure_any_more(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -50,6 +51,7 @@ def test_a_primary_whose_machine_has_slept_is_not_sure_any_more(
         assert not primary.replica.journal.barriers.leads_for_sure()
 
 
+@pytest.mark.slow
 def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_heard_what_they_have(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -65,6 +67,7 @@ def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_
         assert not primary.replica.journal.barriers.leads_for_sure()
 
 
+@pytest.mark.slow
 def test_a_new_primary_asks_until_it_has_applied_what_others_have_committed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

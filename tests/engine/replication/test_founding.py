@@ -35,6 +35,7 @@ def source(tmp_path: Path) -> Path:
         return shutil.copytree(tmp_path / "running", tmp_path / "source")
 
 
+@pytest.mark.slow
 def test_all_nodes_have_the_database_and_what_is_committed_behind_it(tmp_path: Path, source: Path) -> None:
     before = contents(source)
     with Members(tmp_path / "cluster", 2, source=source) as members:
@@ -58,6 +59,7 @@ def test_what_is_no_database_at_rest_is_refused_and_leaves_nothing(tmp_path: Pat
     assert list(tmp_path.glob("new*")) == []
 
 
+@pytest.mark.slow
 def test_a_full_disk_is_told_as_such(tmp_path: Path, source: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     copy = shutil.copy
 

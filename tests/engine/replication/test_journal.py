@@ -20,6 +20,8 @@ from duckraft.engine.running.resharding.tasks import next_epoch
 
 from .in_process import ELECTION_S, Members, wait_for
 
+pytestmark = pytest.mark.slow
+
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 1"
 
 
@@ -113,6 +115,7 @@ def test_no_commit_is_shown_early_that_stands_behind_a_mark(
         assert len(primary.run("FROM t")) == 2
 
 
+@pytest.mark.quick
 def test_no_commit_overtakes_a_mark_that_has_its_turn_late(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -189,6 +192,7 @@ def test_commits_that_are_acknowledged_early_are_forgotten_when_they_are_committ
         assert not log._tickets
 
 
+@pytest.mark.quick
 def test_a_change_of_the_members_is_no_part_of_what_a_transaction_did(tmp_path: Path) -> None:
     with Members(tmp_path, count=5, shards=1) as members:
         log = members.primary().replica.journal
@@ -225,6 +229,7 @@ def test_no_replica_shows_what_the_primary_does_not_show_yet(
         assert other.wait_applied(index, 10)
 
 
+@pytest.mark.quick
 def test_definitions_are_there_before_rows_that_came_later(tmp_path: Path) -> None:
     with Members(tmp_path, count=2, shards=1) as members:
         primary, other = members.primary(), members.running[2]
@@ -255,6 +260,7 @@ def test_the_progress_of_a_task_is_no_definition(tmp_path: Path) -> None:
             assert other.replica.gateway.catalog.resharding.epoch == 0
 
 
+@pytest.mark.quick
 def test_a_record_that_was_refused_half_way_is_no_part_of_the_next_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -278,6 +284,7 @@ def test_a_record_that_was_refused_half_way_is_no_part_of_the_next_one(
         assert other.run("FROM t") == [(1, "whole")]
 
 
+@pytest.mark.quick
 def test_a_commit_waits_for_little_of_a_load(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
     """What a load appends while nothing is committed is bounded, and nobody else waits for its turn."""
     monkeypatch.setattr(journal, "_UNDER_WAY_BYTES", 1000)

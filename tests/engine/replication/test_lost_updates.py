@@ -17,6 +17,8 @@ from duckraft.engine.session import Session
 
 from .in_process import Members, wait_for
 
+pytestmark = pytest.mark.slow
+
 COUNTERS, CHANGES = 3, 6
 PREPARED = "SELECT statement FROM duckraft.transactions WHERE state = 'prepared'"
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,34 +11,20 @@ import pytest
 
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.errors import (
-    DataError,
     Error,
     IntegrityError,
     LockTimeoutError,
-    NotShownError,
     OperationalError,
 )
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.replication import replay, replica
+from duckraft.engine.replication import replica
 from duckraft.engine.replication.base_backup import fetch, send
 from duckraft.engine.replication.journal import BaseBackupNeededError, NotPrimaryError
 from duckraft.engine.running.defining.shard_changes import redo
-from tests.engine.running.defining.transactional import migration
 
-from .helping import Helping
-from .in_process import CLUSTER, Member, Members, wait_for
+from .in_process import CLUSTER, Members, others, wait_for
 
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2"
-
-
-@pytest.fixture
-def members(tmp_path: Path) -> Iterator[Members]:
-    with Members(tmp_path) as members:
-        yield members
-
-
-def others(members: Members, primary: Member) -> list[Member]:
-    return [each for each in members.running.values() if each is not primary]
 
 
 def test_every_replica_shows_what_was_committed(members: Members) -> None:
@@ -60,6 +45,7 @@ def test_every_replica_shows_what_was_committed(members: Members) -> None:
         assert other.run(asked) == primary.run(asked)
 
 
+@pytest.mark.slow
 def test_definitions_follow_and_go(members: Members) -> None:
     primary = members.primary()
     for sql in (
@@ -107,6 +93,7 @@ def test_definitions_follow_and_go(members: Members) -> None:
             other.run("SELECT * FROM happy")
 
 
+@pytest.mark.slow
 def test_keys_over_shards_hold_at_the_next_primary(members: Members) -> None:
     primary = members.primary()
     primary.run("CREATE TABLE p (id INTEGER PRIMARY KEY, name VARCHAR UNIQUE)")
@@ -133,6 +120,7 @@ def test_keys_over_shards_hold_at_the_next_primary(members: Members) -> None:
             following.run(sql)
 
 
+@pytest.mark.slow
 def test_what_the_catalog_keeps_holds_at_the_next_primary(members: Members) -> None:
     primary = members.primary()
     for sql in (
@@ -214,6 +202,7 @@ def test_what_was_acknowledged_survives_the_primary(members: Members) -> None:
     assert {number for (number,) in primary.run("SELECT id FROM t WHERE id < 20000")} == there
 
 
+@pytest.mark.slow
 def test_an_open_transaction_ends_with_its_primary_and_the_session_goes_on(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
@@ -386,6 +375,7 @@ def test_a_replica_that_cannot_apply_a_commit_asks_for_the_files_of_another(memb
     assert isinstance(failure, BaseBackupNeededError)
 
 
+@pytest.mark.slow
 def test_a_copy_has_what_was_committed_so_that_the_other_node_need_not_run_it_again(tmp_path: Path) -> None:
     with Members(tmp_path, count=1) as members:
         primary = members.primary()
@@ -437,162 +427,3 @@ def test_a_node_that_is_deposed_while_it_finishes_a_change_begins_anew(
         members.primary().run("INSERT INTO t (id) VALUES (1)")
         assert again.run("SELECT new, twice(nextval('numbers')) FROM t") == [(7, 42)]
         assert (fails, again.failures) == ([], [])
-
-
-def test_a_node_starts_again_whose_log_calls_macros(tmp_path: Path) -> None:
-    with Members(tmp_path, count=1) as members:
-        primary = members.primary()
-        for sql in (
-            "CREATE MACRO positive(a) AS a > 0",
-            "CREATE TABLE t (k INTEGER CHECK (positive(k))) SHARD BY HASH (k) SHARDS 2",
-            "INSERT INTO t VALUES (1)",
-        ):
-            primary.run(sql)
-        again = members.crash(1)
-        assert members.primary().run("SELECT k FROM t WHERE positive(k)") == [(1,)]
-        assert again.failures == []
-
-
-def test_a_replica_starts_again_whose_log_names_a_type_that_is_gone(members: Members) -> None:
-    primary = members.primary()
-    replica = others(members, primary)[0]
-    primary.run("CREATE TYPE mood AS ENUM ('glad')")
-    primary.run("CREATE TABLE moods (v mood) SHARD BY HASH (v)")
-    primary.run("DROP TABLE moods")
-    primary.run("DROP TYPE mood")
-    replica.caught_up()
-    again = members.crash(replica.number)
-    again.caught_up()
-    assert again.failures == []
-
-
-def test_definitions_wait_for_room_on_a_full_disk(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
-    """On a replica, and on the primary, where who makes one is told that it may not be there."""
-    primary = members.primary()
-    primary.run(TABLE)
-    for one in members.running.values():
-        one.caught_up()
-
-    def save(*_: object) -> None:
-        raise OperationalError("no space left on device", sqlstate="53100")
-
-    with monkeypatch.context() as full:
-        full.setattr("duckraft.engine.catalog.store.CatalogStore.save", save)
-        with pytest.raises(OperationalError) as error:
-            primary.run("CREATE VIEW v AS SELECT 7 AS a")
-        assert (error.value.sqlstate, error.value.outcome_known) == ("53100", False)
-        for one in members.running.values():
-            assert one.run("SELECT count(*) FROM t") == [(0,)]
-    for one in members.running.values():
-        one.caught_up()
-        assert (one.run("FROM v"), one.failures) == ([(7,)], [])
-    wait_for(lambda: primary.replica.journal.is_open(primary.replica.journal.driver.status().term))
-    primary.run("INSERT INTO t VALUES (1, 'there is room again')")
-
-
-def test_a_commit_that_finds_no_room_on_a_replica_waits_for_it_also_beyond_a_restart(
-    members: Members, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    primary = members.primary()
-    primary.run(TABLE)
-    other = others(members, primary)[0]
-    other.caught_up()
-    tried = threading.Event()
-
-    def apply(*_: object) -> None:
-        tried.set()
-        raise OperationalError("no space left on device", sqlstate="53100")
-
-    with monkeypatch.context() as full:
-        full.setattr(replay, "apply", apply)
-        primary.run("INSERT INTO t VALUES (1, 'a')")
-        assert tried.wait(60)
-        assert other.run("SELECT count(*) FROM t") == [(0,)]
-        members.stop(other.number)
-        assert other.failures == []
-    again = members.start(other.number)
-    assert again.replica.ready.wait(60)
-    again.caught_up()
-    assert again.run("SELECT count(*) FROM t") == [(1,)]
-
-
-def test_no_node_logs_a_row_that_an_index_does_not_take(members: Members) -> None:
-    primary = members.primary()
-    primary.run(TABLE)
-    primary.run("CREATE INDEX i ON t ((CAST(v AS INTEGER)))")
-    for number in range(3):
-        with pytest.raises(DataError):
-            primary.run("INSERT INTO t VALUES (?, 'abc')", [number])
-    with pytest.raises(DataError):
-        primary.run("INSERT INTO t SELECT range, 'abc' FROM range(10)")
-    primary.run("INSERT INTO t VALUES (1, '1')")
-    for other in others(members, primary):
-        other.caught_up()
-        assert other.run("SELECT id FROM t WHERE CAST(v AS INTEGER) = 1") == [(1,)]
-
-
-def test_nodes_show_a_row_that_an_earlier_version_has_logged_though_an_index_does_not_take_it(
-    tmp_path: Path,
-) -> None:
-    with Members(tmp_path, count=2) as members:
-        primary = members.primary()
-        primary.run(TABLE)
-        primary.run("CREATE INDEX i ON t ((CAST(v AS INTEGER)))")
-        primary.run("INSERT INTO t SELECT range, range FROM range(10)")
-        primary.database.gateway.transactions.indexes_written = lambda _: ()
-        with pytest.raises(NotShownError):
-            primary.run("INSERT INTO t SELECT range, 'abc' FROM range(10, 20)")
-        (other,) = others(members, primary)
-        again = members.crash(primary.number)
-        members.primary()
-        for member in (other, again):
-            assert member.replica.ready.wait(60)
-            member.caught_up()
-            assert member.failures == []
-            assert member.run("SELECT count(*), count(*) FILTER (v = 'abc') FROM t") == [(20, 10)]
-        members.primary().run("INSERT INTO t VALUES (30, 'def')")
-
-
-@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK", "failover", "crash"])
-def test_definitions_of_a_transaction_are_on_all_nodes_or_on_none(members: Members, end: str) -> None:
-    primary = members.primary()
-    session = primary.database.session()
-    migration.run(session, *migration.SETUP)
-    expected = migration.seen(session)
-    migration.run(
-        session, "BEGIN", *migration.CHANGES[:7], "SAVEPOINT s", *migration.CHANGES[7:], "ROLLBACK TO s"
-    )
-    if end == "COMMIT":
-        expected = migration.seen(session)
-    if end == "failover":
-        members.cut.add(primary.number)
-        members.primary()
-        members.cut.clear()
-        wait_for(lambda: not primary.replica.is_primary)
-        with pytest.raises(OperationalError) as raised:
-            session.execute("COMMIT")
-        assert raised.value.sqlstate == "40001"
-    elif end == "crash":
-        members.crash(primary.number)
-    else:
-        session.execute(end)
-    members.primary().run("INSERT INTO kinds SELECT 'x' WHERE false")
-    for member in members.running.values():
-        member.caught_up()
-        with member.database.session() as reader:
-            assert (migration.seen(reader), migration.left_over(member.database)) == (expected, [])
-
-
-def test_a_replica_shows_nothing_of_a_transaction_that_has_changed_definitions(members: Members) -> None:
-    primary = members.primary()
-    other = others(members, primary)[0]
-    Helping(members, other).wait_readable = lambda *_, **__: None
-    with primary.database.session() as session, other.database.session() as reader:
-        migration.run(session, TABLE, "BEGIN", "INSERT INTO t VALUES (1, 'a')", "ALTER TABLE t DROP v")
-        other.caught_up()
-        migration.run(reader, "SET lock_timeout = '20ms'")
-        with pytest.raises(LockTimeoutError):
-            reader.execute("FROM t")
-        migration.run(session, "CREATE TABLE u (a INTEGER)", "ROLLBACK")
-        other.caught_up()
-        assert reader.execute("SELECT v FROM t").fetchall() == []

@@ -14,6 +14,8 @@ from duckraft.engine.replication.shard_log import ShardPart
 
 from .in_process import Members, wait_for
 
+pytestmark = pytest.mark.slow
+
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2"
 
 

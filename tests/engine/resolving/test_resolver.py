@@ -33,6 +33,7 @@ def tenant(database: Database, schema: str) -> Session:
     return run(database.session(), script)
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_sessions_with_one_text_and_other_paths_share_no_plan(database: Database) -> None:
     sessions = {schema: tenant(database, schema) for schema in "ab"}
@@ -44,6 +45,7 @@ def test_sessions_with_one_text_and_other_paths_share_no_plan(database: Database
     assert sessions["a"].plan("SELECT v FROM t WHERE k = 1").tier is Tier.ROUTE
 
 
+@pytest.mark.slow
 def test_the_log_has_what_names_meant(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database:
         database.session().execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)")
@@ -56,6 +58,7 @@ def test_the_log_has_what_names_meant(tmp_path: Path) -> None:
         ]
 
 
+@pytest.mark.slow
 def test_a_node_sends_the_primary_what_names_mean() -> None:
     with two_nodes() as node, tenant(node.database, "a") as session:
         assert node.primary is not None

@@ -23,6 +23,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Column
 from tests.engine.running.support import cancelling
 
+pytestmark = pytest.mark.slow
+
 VALUES = """
     1::TINYINT AS tiny, 2::UINTEGER AS uint, 3::HUGEINT AS huge, 4.25::DECIMAL(4, 2) AS small,
     5.5::DECIMAL(30, 1) AS wide,
@@ -88,6 +90,7 @@ def test_a_transaction_gives_what_it_has_written_as_arrow(session: Session) -> N
     assert session.execute("SELECT * FROM t").fetch_arrow_table().num_rows == 10_000
 
 
+@pytest.mark.quick
 def test_batches_are_as_large_as_was_asked(session: Session) -> None:
     reader = session.execute("SELECT k FROM t").fetch_record_batch(900)
     sizes = [batch.num_rows for batch in reader]
@@ -119,6 +122,7 @@ def test_rows_stay_readable_while_the_next_statement_runs(session: Session, begi
     assert session.execute("SELECT 42").fetchall() == [(42,)]
 
 
+@pytest.mark.quick
 def test_rows_that_made_room_as_values_are_arrow_all_the_same(session: Session) -> None:
     numbers = [0, 1, -1, 255, -256, 12345678901234567890123456789]
     bignums = ", ".join(f"'{number}'::BIGNUM AS n{at}" for at, number in enumerate(numbers))
@@ -145,6 +149,7 @@ def test_changes_are_not_made_again_for_arrow(session: Session) -> None:
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(10_003,)]
 
 
+@pytest.mark.quick
 def test_rows_come_as_arrow_or_as_values(session: Session) -> None:
     def narrow(columns: Sequence[Column]) -> bool:
         return len(columns) == 1
@@ -206,6 +211,7 @@ def test_transport_between_shards_stays_exact_after_an_export(session: Session) 
     assert session.execute("SELECT max(v) FROM h").fetchall() == [(170141183460469231731687303715884105727,)]
 
 
+@pytest.mark.quick
 def test_values_without_a_database_become_arrow() -> None:
     columns = [Column("id", "UUID"), Column("n", "DECIMAL(5, 2)")]
     result = Result(columns, "SELECT", rows=[(uuid.UUID(int=1), None)])
@@ -216,6 +222,7 @@ def test_values_without_a_database_become_arrow() -> None:
         Result([Column("u", "UNION(a INTEGER)")], "SELECT", rows=[(1,)]).fetch_arrow_table()
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "value", ["[" * 100 + "]" * 100, "{'a': " * 100 + "1" + "}" * 100], ids=["list", "struct"]
 )

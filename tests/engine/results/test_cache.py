@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import tracemalloc
 
+import pytest
+
 from duckraft.engine.results.answers import Answer
 from duckraft.engine.results.cache import Entry, Key, ResultCache
 from duckraft.engine.session import Session
@@ -33,6 +35,7 @@ def test_an_answer_of_other_definitions_is_neither_given_nor_taken() -> None:
     assert (cache.get(key, 2), cache.used_bytes) == (None, 0)
 
 
+@pytest.mark.slow
 def test_it_takes_no_more_memory_than_it_says(session: Session) -> None:
     session.execute(
         "CREATE TABLE t AS SELECT i AS id, repeat('é', i) AS text, i / 3 AS v FROM range(100) r(i)"

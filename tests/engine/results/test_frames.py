@@ -57,6 +57,7 @@ def outcome(take: Callable[[], Any]) -> Any:
         return "refused"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["df", "fetchnumpy"])
 def test_every_type_is_what_duckdb_makes_of_it(ours: Connection, plain: Any, way: str) -> None:
     queries = {name: f'SELECT "{name}" FROM test_all_types()' for name in COLUMNS}
@@ -86,6 +87,7 @@ def test_a_stream_begins_before_its_query_ends(ours: Connection) -> None:
         assert cursor.to_arrow_reader(5).read_next_batch().to_pydict() == {"range": [0, 1, 2, 3, 4]}
 
 
+@pytest.mark.slow
 def test_few_rows_are_the_same_arrow_in_a_stream(ours: Connection, plain: Any) -> None:
     queries = [f'SELECT "{name}" FROM test_all_types()' for name in COLUMNS if name != "double_array"]
     queries.append("SELECT DATE '2026-01-31', TIMESTAMP '2026-01-31 01:02:03.456', 7::HUGEINT")

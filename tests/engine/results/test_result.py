@@ -34,6 +34,7 @@ def test_rows_in_memory_are_fetched_alike() -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_result_stays_readable_while_the_session_goes_on(session: Session) -> None:
     first = session.execute("FROM range(100000)")
     assert first.fetchone() == (0,)
@@ -56,6 +57,7 @@ def test_an_error_of_a_result_that_was_set_aside_is_its_own(session: Session, be
     assert caught.value.sqlstate == "22P02"
 
 
+@pytest.mark.slow
 def test_rows_wait_in_a_file_where_the_connection_cannot_be_given_away(session: Session) -> None:
     session.execute("CREATE TEMP TABLE own AS SELECT 7 AS seven")
     values = (
@@ -80,6 +82,7 @@ def test_a_small_result_is_kept_in_memory(session: Session) -> None:
     assert len(first.fetchall()) == 100
 
 
+@pytest.mark.slow
 def test_a_result_that_nobody_holds_is_given_up(session: Session) -> None:
     connection = session.context.connections.gateway
     session.execute("FROM range(1000000) ORDER BY range DESC").fetchone()
@@ -95,6 +98,7 @@ def test_settings_hold_after_a_connection_was_given_away(session: Session) -> No
     assert len(first.fetchall()) == 100000
 
 
+@pytest.mark.slow
 def test_an_error_while_fetching_ends_the_rows(session: Session) -> None:
     result = session.execute(LATE_ERROR)
     with pytest.raises(Error, match="Could not convert"):

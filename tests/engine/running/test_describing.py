@@ -55,6 +55,7 @@ def test_what_was_declared_counts_where_the_place_leaves_it_open(session: Sessio
     assert session.execute(described.sql, [1, "a", 5]).fetchall() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "columns"),
     [
@@ -126,6 +127,7 @@ def test_a_named_parameter_is_refused(session: Session) -> None:
         session.describe("SELECT $a")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sql", ["SELECT * FROM t WHERE id = $²", "SELECT * FROM t WHERE id = $\x11"])
 def test_strange_characters_behind_a_dollar_are_no_numbers(session: Session, sql: str) -> None:
     with pytest.raises(ProgrammingError):
@@ -145,6 +147,7 @@ def test_parameters_that_a_text_leaves_out_cost_nothing(session: Session) -> Non
     assert len(session.describe("SELECT $1, $65535").parameters) == 65535
 
 
+@pytest.mark.slow
 def test_parameters_that_may_be_anything_cost_one_question(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -101,6 +101,7 @@ def test_a_session_does_not_see_the_variables_of_another(database: Database, ses
     assert rows(database.session(), "SELECT getvariable('x')") == [(None,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize(
     ("setting", "change", "value"),

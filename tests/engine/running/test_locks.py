@@ -193,6 +193,7 @@ def test_lock_table_keeps_row_locks_of_others_out(
     assert rows(other, "SELECT * FROM t WHERE id = 1 FOR UPDATE NOWAIT") == [(1,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_show_locks_tells_who_waits_for_whom(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")

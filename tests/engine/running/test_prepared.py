@@ -138,6 +138,7 @@ def test_a_statement_that_could_not_run_is_not_prepared(
     assert error_of(session, "EXECUTE p").sqlstate == "26000"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_statement_by_key_goes_to_one_shard(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     session.execute("PREPARE p AS SELECT v FROM t WHERE k = $1")

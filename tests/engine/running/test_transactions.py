@@ -208,6 +208,7 @@ def test_a_statement_is_stopped_when_the_time_of_its_transaction_is_up(session: 
     assert session.execute("ROLLBACK").tag == "ROLLBACK"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_timer_hits_no_transaction_but_its_own(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     timers: list[object] = []
@@ -297,6 +298,7 @@ def test_show_transactions_tells_who_does_what(database: Database, session: Sess
     assert rows(session, f"SHOW TRANSACTIONS WHERE session = '{other.name}'") == []
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_sessions_are_known_until_they_are_closed(database: Database) -> None:
     known = database.gateway.sessions

@@ -13,6 +13,8 @@ from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.defining.transactional.migration import run
 from tests.engine.running.support import Beside, until
 
+pytestmark = pytest.mark.slow
+
 TOTAL = "SELECT sum(v) FROM t"
 
 
@@ -120,6 +122,7 @@ def test_repeatable_read_never_sees_what_others_have_committed_since(
         run(session, "ROLLBACK")
 
 
+@pytest.mark.quick
 def test_repeatable_read_goes_back_to_savepoints(session: Session, other: Session) -> None:
     run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", "INSERT INTO u VALUES (1)", "SAVEPOINT s", TOTAL)
     run(other, "UPDATE t SET v = v + 1")
@@ -171,6 +174,7 @@ def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
     assert rows(other, TOTAL) == [(10,)]
 
 
+@pytest.mark.quick
 def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
     database: Database, session: Session, other: Session
 ) -> None:
@@ -210,6 +214,7 @@ def test_a_table_is_closed_before_it_is_altered(
     assert states == ["55P03"]
 
 
+@pytest.mark.quick
 def test_a_query_that_nothing_has_overtaken_keeps_its_rows(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

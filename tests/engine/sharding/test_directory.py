@@ -83,6 +83,7 @@ def test_an_interval_of_few_numbers_leaves_the_default_out_if_all_have_entries()
     assert strategy.shards_for({"k": [Interval(1, 3)]}) == {0, 1, 2}
 
 
+@pytest.mark.slow
 def test_thousands_of_entries_are_found_in_bulk(duck: duckdb.DuckDBPyConnection) -> None:
     entries = tuple((f"name {number}", number % 7) for number in range(5000))
     strategy = DirectoryStrategy(KEY, 8, entries, 7)

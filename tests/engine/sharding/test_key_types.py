@@ -34,6 +34,7 @@ def relation(type_name: str, values: list[Any]) -> str:
     return f"(VALUES {rows}) AS t(i, k)"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("type_name", TYPE_NAMES)
 @settings(max_examples=25)
 @given(data=st.data())
@@ -64,6 +65,7 @@ def test_canonical_forms_compare_as_the_values_do(
         assert row == (first == second, first < second)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("types", [("TINYINT", "BIGINT", "HUGEINT"), ("UTINYINT", "UBIGINT", "UHUGEINT")])
 @given(value=st.integers(0, 127))
 def test_equal_numbers_of_different_widths_hash_alike(

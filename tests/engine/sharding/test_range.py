@@ -99,6 +99,7 @@ def test_the_first_column_of_a_key_prunes_and_the_second_under_it(predicates: An
     assert DAYS.shards_for(predicates) == shards
 
 
+@pytest.mark.slow
 def test_a_key_is_compared_with_few_of_many_bounds(duck: duckdb.DuckDBPyConnection) -> None:
     many = RangeStrategy(KEY, tuple((bound,) for bound in range(0, 40_000, 10)), True)
     depth = deepest = 0

@@ -91,6 +91,7 @@ def test_keys_with_a_pattern_spread_as_evenly_as_random_numbers_would(name: str)
         assert -5 < deviations < 7, f"{shards} shards"
 
 
+@pytest.mark.slow
 def test_each_bit_of_a_key_changes_each_bit_of_its_hash_half_of_the_time() -> None:
     keys = [int(key) for key in np.random.default_rng(2).integers(0, 2**62, 2000)]
     for bit in range(64):

@@ -74,6 +74,7 @@ def shard_or_none(strategy: Strategy, values: tuple[Any, ...]) -> int | None:
         return None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("type_name", TYPE_NAMES)
 @settings(max_examples=40)
 @given(data=st.data())
@@ -120,6 +121,7 @@ def satisfied(duck: duckdb.DuckDBPyConnection, type_name: str, predicate: Predic
     return bool(duck.execute(f"SELECT 1 FROM (SELECT {typed(value)} AS k) WHERE {where}").fetchall())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("type_name", TYPE_NAMES)
 @settings(max_examples=40)
 @given(data=st.data())
@@ -137,6 +139,7 @@ def test_pruning_keeps_the_shard_of_every_key_that_satisfies_the_predicates(
             assert shard in shards
 
 
+@pytest.mark.quick_cases(14)
 @pytest.mark.parametrize("type_name", TYPE_NAMES)
 @settings(max_examples=30)
 @given(data=st.data())
@@ -177,6 +180,7 @@ PAIRS = st.tuples(st.none() | st.integers(-3, 3), st.none() | st.sampled_from(("
 WHOLE_PAIRS = PAIRS.filter(lambda pair: None not in pair)
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(data=st.data())
 def test_keys_of_two_columns_are_placed_and_pruned_as_tuples(

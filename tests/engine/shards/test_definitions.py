@@ -1,8 +1,11 @@
 """What DuckDB tells of a table on its shards."""
 
+import pytest
+
 from duckraft.engine.session import Session
 
 
+@pytest.mark.slow
 def test_a_schema_has_its_keys_however_its_name_is_written(session: Session) -> None:
     session.execute("CREATE SCHEMA depot")
     session.execute("CREATE TABLE DEPOT.first (id INTEGER PRIMARY KEY) SHARD BY HASH (id) SHARDS 2")

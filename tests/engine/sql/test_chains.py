@@ -52,6 +52,7 @@ def test_a_statement_may_have_several_long_rows() -> None:
     assert _refusal(f"SELECT {', '.join([row] * (MAX_ROWS + 1))} FROM t") is not None
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(
     "text",
     [

@@ -20,6 +20,7 @@ _GRAMMAR = frozenset({"coalesce", "extract", "ifnull"})
 _ZONED = {"TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS"}
 
 
+@pytest.mark.slow
 def test_every_function_on_the_list_is_decided_by_its_arguments() -> None:
     connection = duckdb.connect()
     found = connection.execute(

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 from duckraft import engine
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import Error
@@ -95,6 +97,7 @@ def test_functions_are_called_by_their_full_names() -> None:
     )
 
 
+@pytest.mark.slow
 def test_no_statement_of_duckraft_calls_a_macro_in_the_place_of_a_function(session: Session) -> None:
     sources = Path(engine.__file__).parent.rglob("*.py")
     called = {name for source in sources for name in _CALL.findall(source.read_text(encoding="utf-8"))}

@@ -14,6 +14,7 @@ _BLANKS = "\t\n\v\f\r \xa0\u202f\u205f\u2060\u3000\ufeff" + "".join(map(chr, ran
 NASTY = "'\"$;/*-()[]{}a1_eExXuU&\\\n ?.é鸭,="
 
 
+@pytest.mark.slow
 @given(st.text(st.sampled_from(NASTY), max_size=40) | st.text(max_size=40))
 def test_lexemes_and_blanks_add_up_to_any_text(text: str) -> None:
     position = 0

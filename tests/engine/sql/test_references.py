@@ -60,6 +60,7 @@ WORDS = (
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(st.lists(st.sampled_from(WORDS.split()), max_size=10))
 def test_any_text_is_read(words: list[str]) -> None:

@@ -27,6 +27,7 @@ def test_names_of_sequences() -> None:
     assert sequence_names(text) == [("s",), ("a", "b"), ("it's", "x y")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "default",
     ["nextval('s')", "(nextval('a.b') * 10)", "nextval('\"it''s\".s')", "nextval('s') + nextval('t')", "7"],

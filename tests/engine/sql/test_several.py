@@ -11,6 +11,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.sql.several import one_by_one
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def session() -> Iterator[Session]:
@@ -74,6 +76,7 @@ def test_tables_that_refer_to_each_other_are_dropped_together(session: Session) 
     session.execute("DROP TABLE b, child")
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("sql", "singles"),
     [
@@ -88,6 +91,7 @@ def test_rights_are_asked_for_each(sql: str, singles: list[str]) -> None:
     assert list(one_by_one(sql)) == singles
 
 
+@pytest.mark.quick
 def test_how_postgresql_would_store_rows_says_nothing(session: Session) -> None:
     session.execute("CREATE TABLE d (x INTEGER) WITH (fillfactor = 70, autovacuum_enabled) SHARD BY HASH (x)")
     session.execute("CREATE TEMP TABLE e (x INTEGER) WITH (fillfactor=70)")

@@ -33,6 +33,7 @@ def test_what_the_rows_raise_is_no_traceback_in_a_message(session: Session) -> N
     assert rows(session, "SELECT count(*) FROM t") == [(0,)]
 
 
+@pytest.mark.slow
 def test_a_copy_whose_rows_cannot_be_logged_says_so(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def record(*_: object) -> None:
         raise FULL

@@ -426,6 +426,7 @@ def test_a_body_beyond_the_limit_is_refused_and_the_log_goes_on(
         assert log.last_sequence == 1
 
 
+@pytest.mark.slow
 def test_large_bodies_are_not_copied_and_are_read_one_at_a_time(tmp_path: Path) -> None:
     part = os.urandom(4 << 20)
     body = [part] * 8

@@ -101,6 +101,7 @@ def _bound(connection: duckdb.DuckDBPyConnection, value: Any) -> tuple[Any, ...]
     return found
 
 
+@pytest.mark.quick_cases(34)
 @pytest.mark.parametrize(
     "value", _VALUES, ids=[f"{at} {type(value).__name__}" for at, value in enumerate(_VALUES)]
 )
@@ -206,6 +207,7 @@ def test_rows_of_every_type_come_back_as_they_were(kind: str) -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["VARCHAR", "UNION(a VARCHAR, b INTEGER)"])
 def test_many_rows_are_cut_into_chunks(kind: str) -> None:
     connection = duck.open_instance()

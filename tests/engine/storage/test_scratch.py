@@ -24,6 +24,7 @@ def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_a_database_in_memory_has_a_private_one_until_it_closes(temporary: Path) -> None:
     with Database.open(threads=1, memory_limit="80MB") as database:
         path = database.gateway.scratch.path
@@ -35,6 +36,7 @@ def test_a_database_in_memory_has_a_private_one_until_it_closes(temporary: Path)
     assert list(temporary.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_that_of_a_directory_is_inside_it(tmp_path: Path) -> None:
     with Database.open(tmp_path / "data", threads=1, memory_limit="80MB") as database:
         path = database.gateway.scratch.path
@@ -44,6 +46,7 @@ def test_that_of_a_directory_is_inside_it(tmp_path: Path) -> None:
     assert not path.exists()
 
 
+@pytest.mark.slow
 def test_what_a_crash_left_is_removed(temporary: Path, tmp_path: Path) -> None:
     program = "\n".join(
         (

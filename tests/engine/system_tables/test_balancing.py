@@ -32,6 +32,7 @@ def read_hot_keys(session: Session) -> None:
         session.execute("SELECT v FROM t WHERE k = ?", [1000 + count * 37 % 100]).fetchall()
 
 
+@pytest.mark.slow
 def test_an_embedded_database_tells_its_load(session: Session) -> None:
     read_hot_keys(session)
     hot, cold = rows(session, "SELECT bytes, reads_per_s, middle_key FROM duckraft.shard_load ORDER BY shard")
@@ -59,6 +60,7 @@ def test_an_embedded_database_is_advised_by_the_default_limits(session: Session,
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", ["", "SHARD BY HASH (k) SHARDS 1"])
 def test_the_statement_of_the_advice_helps(session: Session, layout: str, monkeypatch) -> None:
     session.execute(f'CREATE TABLE "check" {layout or "SHARD BY EVENLY SHARDS 1"} AS FROM t')
@@ -71,6 +73,7 @@ def test_the_statement_of_the_advice_helps(session: Session, layout: str, monkey
     assert rows(session, "SHOW ADVICE") == []
 
 
+@pytest.mark.slow
 def test_a_table_with_an_unfinished_task_is_left_alone(session: Session, monkeypatch) -> None:
     lower = with_defaults({"shard_size_limit": "1MB"})
     monkeypatch.setattr("duckraft.engine.measuring.survey.with_defaults", lambda _: lower)
@@ -80,6 +83,7 @@ def test_a_table_with_an_unfinished_task_is_left_alone(session: Session, monkeyp
     assert rows(session, "SELECT is_automatic FROM duckraft.advice") == [(True,)]
 
 
+@pytest.mark.slow
 def test_the_settings_of_the_cluster_say_what_is_advised(session: Session) -> None:
     read_hot_keys(session)
     session.database.gateway.cluster = FakeCluster()

@@ -31,6 +31,7 @@ def test_a_node_that_does_not_answer_is_marked_and_the_others_are_there(
     assert found == [("n1", None, False), ("n2", None, False), ("n3", 'node "n3" is not heard from', True)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("table", OF_A_NODE)
 def test_every_table_can_be_sent(database: Database, session: Session, table: str) -> None:
     session.execute("SET slow_query_threshold = 0")

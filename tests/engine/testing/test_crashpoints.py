@@ -57,6 +57,7 @@ def test_a_value_that_can_never_be_reached_ends_the_process_when_it_starts(value
     assert crashpoints.VARIABLE in ended.stderr
 
 
+@pytest.mark.slow
 def test_every_point_that_the_engine_reaches_is_declared() -> None:
     reached: set[str] = set()
     trees = {path: ast.parse(path.read_text()) for path in ENGINE.rglob("*.py")}

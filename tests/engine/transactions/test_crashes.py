@@ -111,6 +111,7 @@ def look(directory: Path) -> Found:
     return Found(frozenset(number for number, *_ in parts), digest)
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("kills", CRASHES, ids=" ".join)
 def test_after_kills_everything_acknowledged_is_there_and_nothing_by_half(
     kills: tuple[str, ...], directory: Path
@@ -134,6 +135,7 @@ def test_after_kills_everything_acknowledged_is_there_and_nothing_by_half(
     assert look(directory).transactions == found.transactions | {last + 1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "armed",
     [
@@ -179,6 +181,7 @@ def test_every_crash_point_is_deadly_in_some_test() -> None:
     assert deadly | {*DEADLY, *pair.DEADLY} == set(crashpoints.NAMES)
 
 
+@pytest.mark.slow
 def test_the_work_of_the_child_writes_entries_of_all_kinds(directory: Path) -> None:
     run(directory, "abort-appended", count=20)
     with Database.open(directory, threads=1) as database:

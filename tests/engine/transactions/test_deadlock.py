@@ -120,6 +120,7 @@ def _stuck(table: LockTable) -> set[str]:
     return set(waits)
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(st.integers(1, 6), st.sampled_from("wxyz"), st.sampled_from(Mode)), min_size=4, max_size=60

@@ -38,6 +38,7 @@ def table(session: Session) -> None:
     session.execute("INSERT INTO t SELECT range, range FROM range(10)")
 
 
+@pytest.mark.quick_cases(4)
 @pytest.mark.parametrize(
     "change",
     [
@@ -188,6 +189,7 @@ def test_only_expressions_that_may_fail_cost_anything(keys: str, may_fail: bool)
     assert len(expression_indexes(instance)) == may_fail
 
 
+@pytest.mark.slow
 def test_nothing_refused_is_found_when_the_database_opens_again(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database, database.session() as session:
         session.execute(TABLE)

@@ -58,6 +58,7 @@ def test_a_reader_sees_them(database: Database, session: Session) -> None:
     assert waiting(database) == 0
 
 
+@pytest.mark.slow
 def test_they_are_there_after_a_crash(database: Database, session: Session, tmp_path: Path) -> None:
     with Database.open(copied(tmp_path)) as again:
         assert again.session().execute("SELECT sum(v) FROM u").fetchall() == [(ENOUGH,)]
@@ -69,6 +70,7 @@ def copied(folder: Path) -> Path:
     return folder / "copy"
 
 
+@pytest.mark.slow
 def test_one_that_fails_costs_the_others_nothing(database: Database, session: Session) -> None:
     for key in range(ENOUGH):
         session.execute("INSERT INTO t (id, v) VALUES (?, ?)", [key, 1])
@@ -82,6 +84,7 @@ def test_one_that_fails_costs_the_others_nothing(database: Database, session: Se
     assert session.execute("SELECT v FROM u WHERE id = 1").fetchall() == [(ENOUGH,)]
 
 
+@pytest.mark.slow
 def test_a_key_that_was_deleted_can_come_again(session: Session) -> None:
     for value in range(CALM):
         assert session.execute("DELETE FROM u WHERE id = ?", [1]).rowcount == 1
@@ -89,6 +92,7 @@ def test_a_key_that_was_deleted_can_come_again(session: Session) -> None:
     assert session.execute("SELECT v FROM u WHERE id = 1").fetchall() == [(CALM - 1,)]
 
 
+@pytest.mark.slow
 def test_one_that_finds_no_row_leaves_the_next_all_rows(session: Session) -> None:
     for key in range(100, 102):
         session.execute("SELECT count(*) FROM u")
@@ -99,6 +103,7 @@ def test_one_that_finds_no_row_leaves_the_next_all_rows(session: Session) -> Non
         assert session.execute(UPDATE, [101]).rowcount == 1
 
 
+@pytest.mark.slow
 def test_one_that_is_interrupted_while_it_runs_costs_the_others_nothing(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -210,6 +215,7 @@ def random_statement(draw: random.Random) -> tuple[str, list[Any]]:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_any_of_them_do_as_in_duckdb(seed: int, tmp_path: Path) -> None:
     draw = random.Random(seed)

@@ -155,6 +155,7 @@ class _Model:
             assert self.table.is_waiting(request)
 
 
+@pytest.mark.slow
 @given(_STEPS)
 @settings(max_examples=300)
 def test_random_histories_keep_all_promises(steps: list[tuple[str, str, str, Mode]]) -> None:

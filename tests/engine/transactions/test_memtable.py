@@ -101,6 +101,7 @@ def test_rows_are_found_beside_system_tables(database: Database, session: Sessio
     assert database.session().execute(count).fetchall() == [(ENOUGH,)]
 
 
+@pytest.mark.slow
 def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -149,6 +150,7 @@ def test_a_transaction_sees_what_was_committed_between_its_statements(
     other.execute("COMMIT")
 
 
+@pytest.mark.slow
 def test_a_key_is_taken_however_its_insert_is_written(database: Database, session: Session) -> None:
     other = "INSERT INTO t (v, id) VALUES (?, ?)"
     for number in range(1000, 1000 + 2 * ENOUGH):
@@ -161,6 +163,7 @@ def test_a_key_is_taken_however_its_insert_is_written(database: Database, sessio
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(3 * ENOUGH,)]
 
 
+@pytest.mark.slow
 def test_keys_below_the_highest_come_in_once(database: Database, session: Session) -> None:
     session.execute("INSERT INTO t SELECT i, 0 FROM range(1000, 3000, 2) r(i)")
     for number in range(3001, 1001, -2):
@@ -202,6 +205,7 @@ def test_rows_survive_a_crash_once(database: Database, session: Session, tmp_pat
         assert found.session().execute("SELECT count(*) FROM t").fetchall() == [(ENOUGH,)]
 
 
+@pytest.mark.slow
 def test_what_was_acknowledged_before_a_kill_is_there(tmp_path: Path) -> None:
     child = f"""
 from duckraft.engine.database import Database
@@ -222,6 +226,7 @@ for number in range(100_000):
     assert told[-1] <= last <= told[-1] + 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "armed",
     [
@@ -259,6 +264,7 @@ for number in range(1, 100):
         assert found in ([(number, 10) for number in range(told + more + 1)] for more in (0, 1))
 
 
+@pytest.mark.slow
 def test_logs_do_not_grow_for_ever_where_each_commit_is_of_several_shards(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -272,6 +278,7 @@ def test_logs_do_not_grow_for_ever_where_each_commit_is_of_several_shards(
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(10_000,)]
 
 
+@pytest.mark.slow
 def test_logs_do_not_grow_for_ever_where_all_lists_are_of_one_shard(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -284,6 +291,7 @@ def test_logs_do_not_grow_for_ever_where_all_lists_are_of_one_shard(
     assert max(sizes) < 20_000
 
 
+@pytest.mark.slow
 def test_lists_of_rows_are_seen_whole(database: Database) -> None:
     database.session().execute(TABLE)
     database.session().execute("INSERT INTO t VALUES (0, 0), (1, 0), (2, 0), (3, 0)")
@@ -364,6 +372,7 @@ def test_an_interrupt_of_who_led_is_no_failure_of_others_that_are_committed(
         session.execute(INSERT, [1001, 0])
 
 
+@pytest.mark.slow
 def test_readers_beside_many_writers_miss_nothing_that_was_acknowledged(database: Database) -> None:
     database.session().execute(TABLE)
     acknowledged = [0] * 6

@@ -192,6 +192,7 @@ class Work:
         self.node = self.opened()
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("seed", range(2))
 def test_no_crash_costs_what_was_acknowledged_or_leaves_a_half(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int

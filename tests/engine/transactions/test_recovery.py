@@ -51,6 +51,7 @@ def killed(path: Path, *statements: str) -> Path:
     return copy
 
 
+@pytest.mark.slow
 def test_what_duckdb_cannot_do_in_one_transaction_is_run_again_in_several(tmp_path: Path) -> None:
     changes = (
         "INSERT INTO t SELECT range, 0 FROM range(20)",

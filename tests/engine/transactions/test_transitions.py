@@ -19,6 +19,7 @@ def test_every_input_has_its_row_and_every_state_its_line_in_the_docstring() -> 
     assert {state.name for state in State} <= documented
 
 
+@pytest.mark.slow
 def test_every_pair_of_the_table_happens_in_a_script_or_a_simulation(monkeypatch: pytest.MonkeyPatch) -> None:
     """So none is there that cannot happen. One that happens and is not there would raise in a simulation."""
     reached: set[tuple[Input, State]] = set()

@@ -40,6 +40,7 @@ def test_months_and_infinity_come_to_those_who_want_them_exactly(remote: RemoteS
     assert given.fetchall() == [("1 month",)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sql", ["SELECT i, d FROM m", "UPDATE m SET i = i RETURNING i, d"])
 def test_clients_of_another_node_get_months_and_infinity(sql: str) -> None:
     with two_nodes() as node:

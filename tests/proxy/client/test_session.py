@@ -127,6 +127,7 @@ VALUES = [
 ]  # fmt: skip
 
 
+@pytest.mark.quick_cases(42)
 @pytest.mark.parametrize("value", VALUES)
 def test_a_value_is_the_one_that_the_embedded_database_gives(
     remote: RemoteSession, embedded: Session, value: str
@@ -149,6 +150,7 @@ NESTED_VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(value=NESTED_VALUES)
 def test_a_nested_value_is_the_one_that_the_embedded_database_gives(
@@ -183,6 +185,7 @@ def test_parameters_can_have_names(remote: RemoteSession) -> None:
     assert remote.execute("SELECT $b - $a", {"a": 1, "b": 3}).fetchall() == [(2,)]
 
 
+@pytest.mark.slow
 def test_statements_tell_what_they_tell_in_the_embedded_database() -> None:
     told = []
     with (
@@ -418,6 +421,7 @@ def guarded(certificate: tuple[Path, Path]) -> Iterator[Serving]:
             yield running
 
 
+@pytest.mark.slow
 def test_a_user_logs_in_by_a_password(guarded: Serving, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DUCKRAFT_PASSWORD", "sécret")
     for mode in ("disable", "prefer", "require"):
@@ -456,6 +460,7 @@ def test_a_person_is_asked_if_no_password_is_to_be_had(
     assert asked == ["ada"]
 
 
+@pytest.mark.slow
 def test_a_certificate_is_checked_where_that_is_wanted(
     guarded: Serving, certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -545,6 +550,7 @@ def test_options_of_an_embedded_database_are_refused_with_a_url(running: Serving
         duckraft.connect(url(running), shards=2)
 
 
+@pytest.mark.slow
 def test_it_serves_as_the_session_that_another_node_has_at_the_primary() -> None:
     with two_nodes() as node:
         assert node.primary is not None

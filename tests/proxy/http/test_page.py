@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.sync_api import expect
 
 from duckraft.engine.database import Database
 from tests.browsing import browsing
 from tests.proxy.http.watching import watching
+
+pytestmark = pytest.mark.slow
 
 
 def test_an_open_plan_stays_open_on_a_phone_while_others_come_and_go() -> None:

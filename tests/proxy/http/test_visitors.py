@@ -53,6 +53,7 @@ def test_where_there_are_users_one_logs_in_who_may_monitor(node: Watching) -> No
     assert (node.ask("/healthz").status, node.ask("/page.css").status) == (200, 200)
 
 
+@pytest.mark.slow
 def test_a_log_in_is_recorded_once_and_ends_with_the_password(database: Database, node: Watching) -> None:
     for _ in range(3):
         assert node.ask("/", log_in="ada:löng:").status == 200
@@ -63,6 +64,7 @@ def test_a_log_in_is_recorded_once_and_ends_with_the_password(database: Database
     assert node.ask("/", log_in="ada:other").status == 200
 
 
+@pytest.mark.slow
 def test_whoever_guesses_waits(node: Watching, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node.serving.server.log_ins._limit, "_now", lambda: 0.0)
     statuses = [node.ask("/", log_in=f"root:{guess}").status for guess in range(5)]
@@ -70,6 +72,7 @@ def test_whoever_guesses_waits(node: Watching, monkeypatch: pytest.MonkeyPatch) 
     assert statuses[-1] == 429
 
 
+@pytest.mark.slow
 def test_a_stream_ends_when_its_reader_may_look_no_longer(database: Database, node: Watching) -> None:
     with node.changes(log_in="ada:löng:") as changes:
         assert next(changes)
@@ -91,6 +94,7 @@ def test_with_a_certificate_it_is_https_with_the_newest(database: Database, tmp_
             connection.close()
 
 
+@pytest.mark.slow
 def test_who_may_operate_ends_sessions_from_the_page_itself_alone(database: Database, node: Watching) -> None:
     here = f"http://{node.page.address}"
     with database.session() as session:

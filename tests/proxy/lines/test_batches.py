@@ -75,6 +75,7 @@ def test_endless_batches_are_cancelled_or_given_up(remote: RemoteSession) -> Non
     assert count(remote) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("many", "width"), [(0, 1), (3, 1), (20_000, 1000)])
 def test_rows_go_ahead_of_their_statement(remote: RemoteSession, many: int, width: int) -> None:
     assert remote.execute(INSERT, None, rows(many, width).to_reader()).rowcount == many
@@ -84,6 +85,7 @@ def test_rows_go_ahead_of_their_statement(remote: RemoteSession, many: int, widt
         remote.execute(INSERT)
 
 
+@pytest.mark.slow
 def test_a_query_reads_them_too(remote: RemoteSession) -> None:
     result = remote.execute(
         'SELECT id FROM "rows handed in"', None, rows(300_000).to_reader(1000), arrow=always

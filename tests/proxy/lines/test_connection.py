@@ -109,6 +109,7 @@ def test_the_greeting_says_what_is_spoken(running: Serving) -> None:
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_line_of_sql_is_answered_by_header_rows_and_end(client: Client) -> None:
     client.send("SELECT 1 AS a, 'x' AS b")
     assert client.rest() == [
@@ -118,6 +119,7 @@ def test_a_line_of_sql_is_answered_by_header_rows_and_end(client: Client) -> Non
     ]
 
 
+@pytest.mark.slow
 def test_several_statements_on_a_line_end_at_the_first_error(client: Client) -> None:
     client.send("CREATE TABLE t (a INTEGER); INSERT INTO t VALUES (1), (2); SELECT nosuch; DROP TABLE t")
     client.send("SELECT count(*) FROM t")
@@ -136,6 +138,7 @@ def test_what_has_no_statement_has_an_end(client: Client) -> None:
     assert ends[2]["id"] == 1
 
 
+@pytest.mark.slow
 def test_requests_are_answered_in_order_under_their_ids(client: Client) -> None:
     client.send(*({"id": number, "sql": "SELECT ?", "params": [number]} for number in range(50)))
     replies = client.rest()
@@ -143,6 +146,7 @@ def test_requests_are_answered_in_order_under_their_ids(client: Client) -> None:
     assert [reply["id"] for reply in replies if "end" in reply] == list(range(50))
 
 
+@pytest.mark.slow
 def test_the_end_tells_of_the_transaction(client: Client) -> None:
     client.send("BEGIN", "SELECT nosuch", "SELECT 1", "ROLLBACK")
     begun, failed, refused, ended = client.rest()
@@ -152,6 +156,7 @@ def test_the_end_tells_of_the_transaction(client: Client) -> None:
     assert ended["end"]["transaction"] == "none"
 
 
+@pytest.mark.slow
 def test_the_end_tells_of_a_transaction_that_runs_at_the_primary() -> None:
     with (
         two_nodes() as node,
@@ -182,11 +187,13 @@ def test_a_line_that_is_no_request_does_no_harm(client: Client) -> None:
     assert answer[1] == [1]
 
 
+@pytest.mark.slow
 def test_a_last_line_needs_no_line_break(client: Client) -> None:
     client.socket.sendall(b"SELECT 7")
     assert client.rest()[1] == [7]
 
 
+@pytest.mark.slow
 def test_a_cancel_reaches_what_runs_and_what_waits(client: Client) -> None:
     client.send(
         {"id": "runs", "sql": LONG}, {"id": "waits", "sql": "SELECT 1"}, {"id": "stays", "sql": "SELECT 2"}
@@ -203,6 +210,7 @@ def test_a_cancel_without_an_id_reaches_what_runs(client: Client) -> None:
     assert client.error() == "57014"
 
 
+@pytest.mark.slow
 def test_a_cancel_that_takes_its_time_spares_the_next_statement(
     running: Serving, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -231,6 +239,7 @@ def test_a_cancel_that_takes_its_time_spares_the_next_statement(
     assert [4999999950000000] in replies, replies
 
 
+@pytest.mark.slow
 def test_a_cancel_ends_rows_that_are_sent(client: Client) -> None:
     client.send({"id": 1, "sql": "SELECT * FROM range(1000000000)"})
     assert client.read()["id"] == 1
@@ -241,6 +250,7 @@ def test_a_cancel_ends_rows_that_are_sent(client: Client) -> None:
     assert reply["error"]["sqlstate"] == "57014"
 
 
+@pytest.mark.slow
 def test_a_ping_is_answered_while_a_statement_runs(client: Client) -> None:
     client.send({"id": 1, "sql": LONG}, {"ping": "there?"})
     assert client.read() == {"pong": "there?"}
@@ -248,6 +258,7 @@ def test_a_ping_is_answered_while_a_statement_runs(client: Client) -> None:
     assert client.error() == "57014"
 
 
+@pytest.mark.slow
 def test_a_line_that_is_too_long_ends_the_connection(database: Database) -> None:
     with (
         serving(database, LinesConnection, limits=Limits(message_bytes=100)) as running,
@@ -270,6 +281,7 @@ def test_a_client_that_is_turned_away_is_told_why(database: Database) -> None:
         assert client.error() == "53300"
 
 
+@pytest.mark.slow
 def test_a_client_that_leaves_ends_its_statement(
     running: Serving, database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -364,6 +376,7 @@ def tls(tmp_path_factory: pytest.TempPathFactory) -> ssl.SSLContext:
     return server_context(certificate, key)
 
 
+@pytest.mark.slow
 def test_a_connection_can_be_encrypted(guarded: Database, tls: ssl.SSLContext) -> None:
     with (
         serving(guarded, LinesConnection, tls=tls, requires_tls=True) as running,

@@ -83,6 +83,7 @@ def test_no_timeout_runs_out_while_rows_wait_to_be_asked_for(
     assert result.fetch_arrow_table().num_rows == count
 
 
+@pytest.mark.slow
 def test_a_long_query_has_its_effects_unasked(
     database: Database, remote: RemoteSession, other: Session
 ) -> None:
@@ -93,6 +94,7 @@ def test_a_long_query_has_its_effects_unasked(
     assert result.fetch_arrow_table()["n"].to_pylist() == list(range(1, 40_001))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", SIZES)
 def test_rows_that_nobody_has_changed_leave_as_arrow(
     remote: RemoteSession, other: Session, count: int
@@ -106,6 +108,7 @@ def test_rows_that_nobody_has_changed_leave_as_arrow(
     assert [row[0] for row in remote.execute(query).fetchall()] == list(range(count))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", SIZES)
 @pytest.mark.parametrize("change", ["DROP TABLE w", "INSERT INTO w VALUES (-1)"])
 @pytest.mark.parametrize("is_late", [False, True], ids=["before the fetch", "during it"])
@@ -153,6 +156,7 @@ def test_parameters_are_those_of_the_statement(remote: RemoteSession) -> None:
         assert result.fetch_arrow_table()["l"].to_pylist() == [[1]]
 
 
+@pytest.mark.slow
 def test_rows_that_were_read_do_not_come_again(remote: RemoteSession) -> None:
     result = remote.execute("FROM range(40000)")
     result.fetchmany(2048)
@@ -167,6 +171,7 @@ def test_rows_that_have_come_outlive_their_server(database: Database) -> None:
         assert result.fetch_arrow_table()["l"].to_pylist() == [[1]]
 
 
+@pytest.mark.slow
 def test_rows_that_are_given_up_leave_the_transaction_as_it_is(remote: RemoteSession) -> None:
     remote.execute("BEGIN")
     for _ in range(5):

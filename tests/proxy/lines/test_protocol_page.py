@@ -140,6 +140,7 @@ def _fits(expected: str, text: str) -> bool:
     return re.fullmatch(pattern, text) is not None
 
 
+@pytest.mark.slow
 def test_the_transcripts_of_the_page_are_what_happens(ports: dict[str, int]) -> None:
     rewrite = bool(os.environ.get("DUCKRAFT_REWRITE_DOCS"))
     written = PAGE.read_text()

@@ -47,6 +47,7 @@ NESTED = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(NESTED)
 def test_a_value_that_is_written_and_read_is_what_it_was(value: Any) -> None:
     line = json.dumps(values.described(value), allow_nan=False)

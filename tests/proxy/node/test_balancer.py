@@ -54,6 +54,7 @@ def home() -> Iterator[Fixture]:
         yield Fixture(database)
 
 
+@pytest.mark.slow
 def test_a_drained_node_gives_its_replica_away_once_the_nodes_are_calm(home: Fixture) -> None:
     home.live(100)
     home.cluster.drain("n2", 1)
@@ -76,6 +77,7 @@ def test_only_the_primary_acts_and_only_if_it_is_told_to(home: Fixture, balancin
     assert (home.nodes, len(home.groups.asked)) == (OLD, surveys)
 
 
+@pytest.mark.slow
 def test_a_calm_cluster_is_measured_once_in_an_interval(home: Fixture) -> None:
     home.live(100)
     home.groups.asked.clear()

@@ -29,6 +29,8 @@ from tests.engine.coordination.subjects import next_change
 from tests.proxy.certificates import make_certificate
 from tests.proxy.node.members import Nodes, comes_true, present
 
+pytestmark = pytest.mark.slow
+
 
 def etcd_at(member: EtcdMember, prefix: str = "duckraft/") -> EtcdOptions:
     """For nodes that use this one."""

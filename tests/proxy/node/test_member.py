@@ -14,7 +14,6 @@ import pytest
 
 from duckraft.engine.coordination import kept_lease
 from duckraft.engine.errors import OperationalError
-from tests.engine.damage import content
 from duckraft.engine.raft.membership import Change, ChangeKind
 from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import journal, replica
@@ -24,7 +23,10 @@ from duckraft.proxy.node.member import ClusterMember, set_files_aside
 from duckraft.proxy.node.options import MemberOptions
 from duckraft.proxy.node.ports import free_ports
 from duckraft.proxy.node.secret import make_secret
+from tests.engine.damage import content
 from tests.proxy.node.members import PATIENCE_S, Nodes, comes_true, present
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
@@ -148,6 +150,7 @@ def copy_whole(source: Path, target: Path) -> bool:
     return content(source) == content(target)
 
 
+@pytest.mark.quick
 def test_a_copy_of_a_nodes_directory_is_refused_while_the_node_runs(nodes: Nodes, tmp_path: Path) -> None:
     """Wherever it is to listen."""
     nodes.start("n1")
@@ -235,6 +238,7 @@ def test_a_member_without_its_database_takes_a_copy_and_votes_again(nodes: Nodes
     assert third.data.journal.driver.status().membership.voters == {1, 2, 3}
 
 
+@pytest.mark.quick
 def test_nodes_that_need_a_copy_at_the_same_time_leave_a_quorum_that_lets_them_in_again(nodes: Nodes) -> None:
     first = nodes.start("n1")
     others = [nodes.start(name, first.address) for name in ("n2", "n3")]
@@ -250,6 +254,7 @@ def test_nodes_that_need_a_copy_at_the_same_time_leave_a_quorum_that_lets_them_i
     assert comes_true(lambda: first.data.journal.driver.status().membership.voters == {1, 2, 3})
 
 
+@pytest.mark.quick
 def test_a_node_joins_though_more_is_changed_meanwhile_than_the_log_keeps(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -101,6 +101,7 @@ def test_statements_wait_meanwhile_and_a_server_that_a_person_has_paused_stays_s
     assert made == calls
 
 
+@pytest.mark.slow
 def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over() -> None:
     node, ended = Played(), list[str]()
     with office(node) as mine:
@@ -117,6 +118,7 @@ def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over
     assert ended == ["in time"]
 
 
+@pytest.mark.slow
 def test_nobody_waits_long_for_a_successor_that_has_fallen_silent(monkeypatch: pytest.MonkeyPatch) -> None:
     node = Played()
     monkeypatch.setattr(node.detector, "answers", lambda _: False)

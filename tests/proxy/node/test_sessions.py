@@ -28,6 +28,8 @@ from duckraft.proxy.node.sessions import NodeSessions
 from duckraft.proxy.server import Address
 from tests.proxy.serving import Serving, serving
 
+pytestmark = pytest.mark.slow
+
 CREDENTIALS = Credentials(b"only the nodes of this cluster know it")
 INSERT = 'INSERT INTO t SELECT * FROM "rows handed in"'
 BOB = Client("bob", "postgres", "10.0.0.7:5000", "psql")
@@ -109,12 +111,14 @@ def test_rows_come_as_arrow_with_every_type_as_it_was(serving_pair: Pair) -> Non
             session.execute("SELECT error('seven') FROM range(3)", arrow=exactly).fetch_arrow_table()
 
 
+@pytest.mark.quick
 def test_rows_for_a_client_that_is_no_duckdb_come_with_its_casts(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         table = session.execute("SELECT INTERVAL 3000000 HOURS AS span", arrow=lossless).fetch_arrow_table()
     assert table.to_pylist() == [{"span": "3000000:00:00"}]
 
 
+@pytest.mark.quick
 def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
     serving_pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -132,6 +136,7 @@ def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
         assert session.execute(INSERT).rowcount == 1
 
 
+@pytest.mark.quick
 def test_a_node_of_an_earlier_version_gets_none(pair: Pair) -> None:
     services = pair.there._links._services
     del services._sockets["session-with-rows"]
@@ -188,6 +193,7 @@ def test_a_server_that_stops_says_so_before_anything_is_done(serving_pair: Pair)
         late.execute("SELECT 1")
 
 
+@pytest.mark.quick
 def test_an_error_names_the_cluster_that_cannot_be_used(
     serving_pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -202,6 +208,7 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
                 session.execute("SELECT 1")
 
 
+@pytest.mark.quick
 def test_the_time_goes_along_in_both_directions(serving_pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     here, there = LogClock(lambda: 100), LogClock(lambda: 5)
     monkeypatch.setattr("duckraft.proxy.node.sessions.CarryingWire", partial(CarryingWire, clock=here))

@@ -73,6 +73,7 @@ def test_those_that_answer_tell_and_the_others_keep_nobody(database: Database, t
     assert row[0] == session.name
 
 
+@pytest.mark.slow
 def test_only_tables_of_a_node_are_told(telling: Telling) -> None:
     refused = telling.ask("users", 0.5)["n2"]
     assert isinstance(refused, Error)

@@ -417,6 +417,7 @@ def replica(node: Node) -> Iterator[Client]:
         yield Client(session)
 
 
+@pytest.mark.slow
 def test_on_a_replica_a_transaction_has_the_same_states(replica: Client) -> None:
     assert replica.say(m.Query("BEGIN")) == "C(BEGIN) ZT"
     assert replica.say(m.Query("INSERT INTO t VALUES (4, 'd')")) == "C(INSERT 0 1) ZT"
@@ -433,6 +434,7 @@ def test_on_a_replica_a_transaction_has_the_same_states(replica: Client) -> None
 RUNS = (m.Bind("", "", (), (b"2",), ()), m.Execute("", 0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "run",
     [
@@ -458,6 +460,7 @@ def test_on_a_replica_reads_are_no_transaction_at_the_primary_whatever_comes_beh
     assert not replica.session.in_transaction
 
 
+@pytest.mark.slow
 def test_a_read_is_in_one_transaction_with_the_changes_before_it(replica: Client) -> None:
     run = (m.Bind("", "", (), (), ()), m.Execute("", 0))
     count, insert = (
@@ -468,6 +471,7 @@ def test_a_read_is_in_one_transaction_with_the_changes_before_it(replica: Client
     assert replica.say(m.Query("SELECT count(*) FROM t")) == "T D(3) C(SELECT 1) ZI"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("level", "begun"), [("repeatable read", 1), ("read committed", 0)])
 def test_reads_that_must_see_the_same_are_one_transaction(
     node: Node, replica: Client, level: str, begun: int
@@ -481,6 +485,7 @@ def test_reads_that_must_see_the_same_are_one_transaction(
     assert sum(sql.startswith("BEGIN") for sql in node.sent) == begun
 
 
+@pytest.mark.slow
 def test_on_a_replica_definitions_are_part_of_the_transaction(replica: Client) -> None:
     assert replica.say(m.Query("BEGIN"), m.Query("SELECT count(*) FROM t")).endswith("ZT")
     assert replica.say(m.Query("CREATE TABLE u (a INTEGER)")) == "C(CREATE TABLE) ZT"
@@ -489,6 +494,7 @@ def test_on_a_replica_definitions_are_part_of_the_transaction(replica: Client) -
     assert replica.say(m.Query("ROLLBACK"), m.Query("FROM u")) == "C(ROLLBACK) ZI E(42P01) ZI"
 
 
+@pytest.mark.slow
 def test_on_a_replica_statements_are_prepared_and_their_parameters_known(replica: Client) -> None:
     assert replica.say(m.Query("CREATE TABLE u (a INTEGER, b DATE)")) == "C(CREATE TABLE) ZI"
     series = (
@@ -502,6 +508,7 @@ def test_on_a_replica_statements_are_prepared_and_their_parameters_known(replica
     assert replica.say(m.Query("SELECT a FROM u")) == "T D(7) C(SELECT 1) ZI"
 
 
+@pytest.mark.slow
 def test_on_a_replica_its_catalog_is_read_inside_of_a_transaction(replica: Client) -> None:
     replica.say(m.Query("BEGIN"), m.Query("DELETE FROM t"))
     named = "SELECT relname FROM pg_catalog.pg_class WHERE relname = 't' AND relkind = 'r'"
@@ -509,6 +516,7 @@ def test_on_a_replica_its_catalog_is_read_inside_of_a_transaction(replica: Clien
     assert replica.say(m.Query("SELECT count(*) FROM t")) == "T D(0) C(SELECT 1) ZT"
 
 
+@pytest.mark.slow
 def test_on_a_replica_rows_are_copied_in_and_out(replica: Client) -> None:
     replica.coming.extend([m.CopyData(b"4\td\n5\t\\N\n"), m.CopyDone()])
     replica.backend.handle(m.Query("COPY t FROM STDIN"))

@@ -33,6 +33,8 @@ from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import password, startup
 from tests.proxy.serving import Serving, serving
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def database() -> Iterator[Database]:
@@ -95,6 +97,7 @@ def test_a_user_comes_in_by_its_password_alone(database: Database) -> None:
         assert wrong.replace("bob", "eve") == unknown
 
 
+@pytest.mark.quick
 def test_who_fails_too_often_has_to_wait(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
@@ -107,6 +110,7 @@ def test_who_fails_too_often_has_to_wait(database: Database) -> None:
     assert [one["outcome"] for one in database.gateway.access.audit.entries()[1:]] == ["28P01"] * 3
 
 
+@pytest.mark.quick
 def test_many_guesses_at_once_are_too_many_all_the_same(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
@@ -128,6 +132,7 @@ def test_many_guesses_at_once_are_too_many_all_the_same(database: Database) -> N
         assert told == [True] * FREE_FAILURES_OF_USER + [False] * 5
 
 
+@pytest.mark.quick
 def test_connections_that_ask_nothing_count_as_well(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret' CONNECTION LIMIT 1")
@@ -135,6 +140,7 @@ def test_connections_that_ask_nothing_count_as_well(database: Database) -> None:
         assert "too many connections" in refusal(running, password="secret")
 
 
+@pytest.mark.quick
 def test_connections_are_encrypted_where_that_is_wanted(
     database: Database, certificate: tuple[Path, Path]
 ) -> None:
@@ -155,6 +161,7 @@ def test_connections_are_encrypted_where_that_is_wanted(
             assert client.execute("SELECT sum(i) FROM range(100000) r(i)").fetchone() == (4999950000,)
 
 
+@pytest.mark.quick
 def test_a_client_may_begin_with_tls(database: Database, certificate: tuple[Path, Path]) -> None:
     with serving(database, PostgresConnection, tls=server_context(*certificate)) as running:
         with connect(running, sslmode="require", sslnegotiation="direct") as client:
@@ -182,12 +189,14 @@ def test_a_client_is_told_who_it_is(database: Database, server: Serving) -> None
     assert told(password="secret") == ["off", "bob"]
 
 
+@pytest.mark.quick
 def test_options_may_have_escaped_blanks(server: Serving) -> None:
     with connect(server, options=r"-c application_name=a\ b\\c --search-path=public\,\ main") as client:
         assert client.execute("SHOW application_name").fetchone() == ("a b\\c",)
         assert client.execute("SHOW search_path").fetchone() == ("public, main",)
 
 
+@pytest.mark.quick
 def test_log_ins_are_bound_to_a_certificate_that_was_renewed(
     database: Database, certificate: tuple[Path, Path]
 ) -> None:
@@ -210,12 +219,14 @@ def test_a_server_without_certificate_says_so(server: Serving) -> None:
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
+@pytest.mark.quick
 def test_a_key_that_others_may_read_is_refused(certificate: tuple[Path, Path]) -> None:
     certificate[1].chmod(0o644)
     with pytest.raises(OperationalError, match="may be read by others"):
         server_context(*certificate)
 
 
+@pytest.mark.quick
 def test_a_certificate_that_does_not_fit_its_key_is_refused(certificate: tuple[Path, Path]) -> None:
     certificate[0].write_text("nothing")
     with pytest.raises(OperationalError, match="cannot use the certificate"):
@@ -229,6 +240,7 @@ def test_a_statement_is_cancelled_over_another_connection(server: Serving) -> No
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
+@pytest.mark.quick
 def test_where_no_more_clients_are_taken_statements_can_be_cancelled_still(database: Database) -> None:
     limits = Limits(connections=1)
     with serving(database, PostgresConnection, limits=limits) as running, connect(running) as client:

@@ -31,6 +31,7 @@ def test_a_list_of_literals_is_inserted_as_it_stands(client: Client, monkeypatch
     assert client.session.execute("SELECT count(*), max(n) FROM t").fetchall() == [(993, "name 999")]
 
 
+@pytest.mark.slow
 def test_what_does_not_fit_into_a_column_is_refused_in_every_row(client: Client) -> None:
     client.say(messages.Query("CREATE TABLE u (id INTEGER, n VARCHAR(8))"))
     assert (
@@ -64,6 +65,7 @@ def test_a_list_with_casts_is_handed_in(client: Client) -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("last", "answer", "rows"),
     [
@@ -79,6 +81,7 @@ def test_any_row_may_be_of_another_kind(client: Client, last: str, answer: str, 
     assert client.session.execute("SELECT n FROM u WHERE id = 0").fetchall() == rows
 
 
+@pytest.mark.slow
 def test_parameters_get_the_types_of_their_columns_and_follow_the_table(client: Client) -> None:
     client.say(messages.Query("CREATE OR REPLACE TABLE t (id BIGINT PRIMARY KEY, n TEXT)"))
     sql = "INSERT INTO t VALUES " + ", ".join(f"(${n}::BIGINT, ${n + 1})" for n in range(1, 1000, 2))

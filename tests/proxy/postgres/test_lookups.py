@@ -19,6 +19,8 @@ from tests.proxy.serving import Serving, serving
 
 from . import frames
 
+pytestmark = pytest.mark.slow
+
 QUERY = "SELECT id, balance, name FROM account WHERE id = $1"
 LOOKUP = b"".join((frames.describe("P"), frames.execute(), frames.SYNC))
 
@@ -200,6 +202,7 @@ def test_a_change_of_the_table_is_seen_at_once(database: Database, client: Clien
     assert client.look_up(3)[2][1].endswith(b"42")
 
 
+@pytest.mark.quick
 def test_a_table_that_is_gone_is_an_error(database: Database, client: Client) -> None:
     client.prepare()
     client.look_up(3)

@@ -89,6 +89,7 @@ def test_every_message_is_read_as_it_was_meant() -> None:
     ]
 
 
+@pytest.mark.slow
 @given(cuts=some.lists(some.integers(0, len(EVERYTHING)), max_size=30))
 def test_any_split_of_the_bytes_gives_the_same_messages(cuts: list[int]) -> None:
     edges = [0, *sorted(cuts), len(EVERYTHING)]

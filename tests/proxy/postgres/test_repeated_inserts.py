@@ -21,6 +21,7 @@ def runs(rows: Iterable[tuple[object, object]], sql: str = _INSERT) -> list[m.Me
     return [*sent, m.Sync()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("columns", ["id BIGINT PRIMARY KEY, n TEXT", "id BIGINT, n VARCHAR(9), k SERIAL"])
 def test_each_is_answered_and_few_statements_run(
     client: Client, columns: str, monkeypatch: pytest.MonkeyPatch
@@ -39,6 +40,7 @@ def test_each_is_answered_and_few_statements_run(
         assert execute("SELECT DISTINCT k - id FROM u").fetchall() == [(1,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("wrong", "answer"),
     [

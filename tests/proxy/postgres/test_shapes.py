@@ -11,6 +11,7 @@ from duckraft.proxy.postgres import messages as m
 from tests.proxy.postgres.messaging import Client
 
 
+@pytest.mark.slow
 def test_results_tell_where_their_columns_come_from(client: Client) -> None:
     client.say(m.Query("BEGIN; DECLARE c CURSOR FOR SELECT n FROM t"))
     told = set()

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from duckraft.proxy.postgres import messages as m
 from tests.proxy.postgres.messaging import Client
 
 
+@pytest.mark.slow
 def test_a_cursor_is_gone_with_the_transaction_that_declared_it(client: Client) -> None:
     declare = "DECLARE {} CURSOR WITH HOLD FOR SELECT id FROM t ORDER BY id"
     client.say(m.Query("BEGIN"), m.Query(declare.format("c")), m.Query("ROLLBACK"))

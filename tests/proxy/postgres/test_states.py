@@ -176,6 +176,7 @@ def test_what_may_not_come_ends_the_connection(state: State, message: m.Message)
     assert conversation.state is State.CLOSED
 
 
+@pytest.mark.slow
 @given(course=some.lists(some.sampled_from([*ONE_OF_EACH, *Event]), max_size=40))
 def test_any_course_of_messages_and_events_stays_in_the_table(course: list[m.Message | Event]) -> None:
     conversation = Conversation()

@@ -16,6 +16,8 @@ from duckraft.proxy.quack.connection import QuackConnection
 from tests.proxy.quack.client import ASKS_TABLES, ENDLESS, PATIENCE_S, Client, RefusedError, sent, until
 from tests.proxy.serving import Serving, serving
 
+pytestmark = pytest.mark.slow
+
 LISTED = "SELECT session FROM duckraft.sessions WHERE protocol = 'quack'"
 
 
@@ -68,6 +70,7 @@ def test_who_came_before_the_first_user_may_do_nothing_behind_it(client: Client,
             client(sql)
 
 
+@pytest.mark.quick
 def test_who_leaves_while_it_logs_in_takes_no_place(
     running: Serving, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -83,6 +86,7 @@ def test_who_leaves_while_it_logs_in_takes_no_place(
     assert (running.server._places, _ask(session, LISTED)) == (0, [])
 
 
+@pytest.mark.quick
 def test_who_fails_often_must_wait(running: Serving, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
     running.server.log_ins._limit._now = lambda: 0.0
@@ -105,6 +109,7 @@ def test_a_token_names_a_further_database(client: Client) -> None:
         other("SELECT 1")
 
 
+@pytest.mark.quick
 def test_a_version_that_is_not_spoken_is_refused(running: Serving) -> None:
     first = Client(running.port, version=1)
     assert (first.granted.version, first.granted.lease_s) == (1, 0)
@@ -128,6 +133,7 @@ def test_sessions_take_places_and_are_counted(session: Session) -> None:
         assert Client(running.port)("SELECT 1") == [(1,)]
 
 
+@pytest.mark.quick
 def test_a_silent_client_of_version_1_makes_way(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(attachment, "_LOSES_PLACE_S", 0.0)
     with serving(session.database, QuackConnection, limits=Limits(connections=1)) as running:
@@ -165,6 +171,7 @@ def test_heartbeats_keep_a_lease_but_are_no_use_of_the_session(session: Session)
             until(lambda: not client.send(wire.Heartbeat()))
 
 
+@pytest.mark.quick
 def test_a_session_is_killed(client: Client, running: Serving, session: Session) -> None:
     session.database.gateway.server = Control(running.server, lambda: None)
     with ThreadPoolExecutor(1) as pool:

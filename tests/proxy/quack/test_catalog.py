@@ -12,6 +12,8 @@ from tests.proxy.quack.client import ASKS_SCHEMAS, ASKS_TABLES, Client, RefusedE
 from tests.proxy.quack.kinds_of_tables import TABLES, make_tables
 from tests.proxy.serving import serving
 
+pytestmark = pytest.mark.slow
+
 INSERT = "INSERT INTO main.t SELECT * FROM {}"
 
 
@@ -84,6 +86,7 @@ def test_a_client_knows_the_tables_that_it_has_made_without_asking(client: Clien
         client("SELECT #1 FROM main.u")
 
 
+@pytest.mark.quick
 def test_a_null_that_stands_for_a_default_is_never_stored(client: Client) -> None:
     client("CREATE SEQUENCE n")
     client(

@@ -45,6 +45,7 @@ def test_one_socket_carries_many_requests_of_any_framing(client: Client) -> None
         assert one.sock is first
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("body", [b"", b"\x1f\x8b", b"\x01\x00\x05\x03\x00\x00\xff\xff\xff\xff"])
 def test_what_is_no_message_gets_an_error_that_every_client_reads(client: Client, body: bytes) -> None:
     assert "08P01" in wire.decode_response(post(client.port, body), 1).message
@@ -76,6 +77,7 @@ def test_browsers_come_in_only_where_there_are_users(running: Serving, session: 
         assert _asked(one, "POST", "/quack", body, origin)[::2] == (200, "*")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_required", [False, True])
 def test_tls_is_on_the_same_port(
     session: Session, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_required: bool
@@ -93,6 +95,7 @@ def test_tls_is_on_the_same_port(
         assert client(f"SELECT length('{'x' * 300_000}') FROM range(100000)") == [(300_000,)] * 100_000
 
 
+@pytest.mark.slow
 def test_what_is_sent_right_behind_the_handshake_stays_in_order(session: Session, tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     trusting = ssl.create_default_context(cafile=certificate)

@@ -15,6 +15,8 @@ from tests.proxy.quack.client import ENDLESS, Client, RefusedError, post, rows_i
 from tests.proxy.quack.wire.captured import MESSAGES, capture
 from tests.proxy.serving import Serving
 
+pytestmark = pytest.mark.slow
+
 MANY = 600_000
 NUMBERS = f"FROM range({MANY})"
 CAPTURED = {one.name: one.body for one in MESSAGES}
@@ -42,6 +44,7 @@ def test_batches_are_asked_for_at_once_in_any_order_and_again(client: Client) ->
         client.send(wire.FetchRequest(1, 1))
 
 
+@pytest.mark.quick
 def test_version_1_gets_each_batch_once_and_the_end_as_often_as_it_asks(running: Serving) -> None:
     client = Client(running.port, version=1)
     begun = client.send(wire.PrepareRequest(NUMBERS))
@@ -124,12 +127,14 @@ def test_who_has_rows_enough_of_one_result_keeps_the_others(client: Client) -> N
     assert len(client.rest(second)) == MANY
 
 
+@pytest.mark.quick
 def test_a_statement_ends_when_its_socket_is_gone(client: Client, database: Database) -> None:
     with sent(client.port, client.encoded(wire.PrepareRequest(ENDLESS))):
         until(lambda: _runs(database, ENDLESS))
     assert client("SELECT 1") == [(1,)]
 
 
+@pytest.mark.quick
 def test_the_end_of_a_commit_that_nobody_has_heard_is_recorded(running: Serving, session: Session) -> None:
     client = Client(running.port)
     client("BEGIN")
@@ -194,6 +199,7 @@ def test_the_requests_of_version_3_get_the_answers_that_were_written_down(
         assert answer(name) == CAPTURED["heartbeat_response"]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("name", "others"),
     [

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from duckraft.engine.session import Session
 from duckraft.proxy.quack import wire
 from duckraft.proxy.quack.few_rows import values_of
@@ -26,6 +28,7 @@ OTHERS = [
 ]
 
 
+@pytest.mark.slow
 def test_values_at_the_edges_stay_what_they_are(running: Serving, session: Session) -> None:
     queries = [
         "SELECT " + ", ".join(f"{value} AS {name}" for name, value in {**PLAIN, **other}.items())

@@ -9,6 +9,8 @@ from duckraft.proxy.quack.connection import QuackConnection
 from tests.proxy.quack.client import ASKS_TABLES, Client, RefusedError
 from tests.proxy.serving import Serving, serving
 
+pytestmark = pytest.mark.slow
+
 
 def test_every_statement_has_the_column_that_duckdb_gives_it(client: Client) -> None:
     for sql, name, rows in [
@@ -29,6 +31,7 @@ def test_merged_results_have_the_types_of_one_duckdb(client: Client) -> None:
     assert [kind.sql for kind in begun.types] == ["HUGEINT", "BIGINT", "DOUBLE", "VARCHAR"]
 
 
+@pytest.mark.quick
 def test_of_several_statements_all_run_and_the_first_rows_are_answered(client: Client) -> None:
     assert client("DELETE FROM t WHERE i = 1; SELECT count(*) FROM t; DELETE FROM t; SELECT 7") == [(2,)]
     assert client("INSERT INTO t VALUES (1, 'a'); UPDATE t SET s = 'b'") == [(1,)]
@@ -67,6 +70,7 @@ def test_it_does_not_wait_where_reads_depend_on_it(client: Client, session: Sess
     assert client("SELECT count(*) FROM t") == [(3,)]
 
 
+@pytest.mark.quick
 def test_a_commit_that_has_not_committed_fails(client: Client) -> None:
     client("BEGIN")
     client("DELETE FROM t")

@@ -88,12 +88,14 @@ def test_scans_are_told_from_other_queries() -> None:
     assert parse_scan("SELECT #1 FROM t WHERE (i > 3)") is None
 
 
+@pytest.mark.slow
 def test_tables_are_sharded_and_resharded_in_these_words(client: Client) -> None:
     client("CREATE TABLE u (k INTEGER) PARTITIONED BY (k) WITH (shards = 3)")
     client("ALTER TABLE u SET (shards = 2)")
     assert ("main", "u", "hash", ["k"], 2) in [row[:5] for row in client("CALL duckraft('SHOW TABLES')")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "rows"),
     [
@@ -111,5 +113,6 @@ def test_printed_queries_go_to_one_shard(client: Client, sql: str, rows: list[tu
     assert client(f"EXPLAIN {sql}")[0][0].startswith("Route")
 
 
+@pytest.mark.slow
 def test_a_printed_insert_takes_defaults(client: Client) -> None:
     assert client("INSERT INTO main.t (i, s) (VALUES (4, DEFAULT)) RETURNING i, s") == [(4, None)]

@@ -17,6 +17,7 @@ TYPES = ("INTEGER", "VARCHAR")
 INSERT = f"INSERT INTO main.t SELECT * FROM {stream_call('s', TYPES)}"
 
 
+@pytest.mark.slow
 def test_batches_come_in_any_order_and_twice_and_go_in_by_their_numbers(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -40,6 +41,7 @@ def test_batches_come_in_any_order_and_twice_and_go_in_by_their_numbers(
     assert client("SELECT i, s FROM t ORDER BY n") == rows
 
 
+@pytest.mark.slow
 def test_a_stream_stands_wherever_a_table_may(client: Client) -> None:
     rows = [(1, "x"), (9, "y")]
     assert client.feed("SELECT t.s, n.col1 FROM t JOIN {} AS n ON (n.col0 = t.i)", TYPES, rows) == [

@@ -66,6 +66,7 @@ def states(status: str) -> dict[str, str]:
     return {line.split()[0]: line.split()[1] for line in status.splitlines()[1:]}
 
 
+@pytest.mark.slow
 def test_the_life_of_a_cluster(run: Run, folder: Path, capsys: Capture) -> None:
     """Its nodes are killed, paused, stopped and started, and it keeps its addresses and its data."""
     said = run("up")
@@ -96,6 +97,7 @@ def test_the_life_of_a_cluster(run: Run, folder: Path, capsys: Capture) -> None:
     assert ask(addresses["n3"], "SELECT count(*) FROM t") == [[2]]
 
 
+@pytest.mark.slow
 def test_a_node_that_was_removed_joins_again_with_a_new_directory(
     run: Run, folder: Path, capsys: Capture
 ) -> None:
@@ -143,6 +145,7 @@ def test_up_takes_the_directory_as_an_argument_too(tmp_path: Path, capsys: Captu
     assert f'"{tmp_path}" holds something else than a cluster' in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, folder: Path) -> None:
     said = run("up", "--nodes", "2", "--replicas", "1")
     assert "spread over g1 (n1), g2 (n2)\n" in said
@@ -152,6 +155,7 @@ def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, 
     assert ask(first, "SELECT count(*) FROM t") == [[100]]
 
 
+@pytest.mark.slow
 def test_a_cluster_begins_with_a_copy_of_a_database(run: Run, folder: Path, capsys: Capture) -> None:
     assert cli.run(["my shop", "-qc", "CREATE TABLE t AS FROM range(10)"]) == exit_codes.FINE
     for arguments, told in (

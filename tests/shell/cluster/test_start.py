@@ -14,6 +14,8 @@ import pytest
 from duckraft.shell import exit_codes
 from tests.shell.support import ask, command_line, environment
 
+pytestmark = pytest.mark.slow
+
 LISTENERS = ("--listen", "127.0.0.1:0", "--lines", "127.0.0.1:0")
 
 

@@ -36,6 +36,7 @@ def test_conninfo_tells_what_the_session_may_do(shell: Interpreter, capsys: Capt
     )
 
 
+@pytest.mark.slow
 def test_the_shell_goes_on_with_another_database(shell: Interpreter, capsys: Capture, tmp_path: Path) -> None:
     shell.run_text(f"create table t (a int);\n\\c {tmp_path}/db\ncreate table u (a int);\n\\dt")
     out, err = capsys.readouterr()
@@ -52,6 +53,7 @@ def test_a_new_session_has_the_same_database_in_memory(shell: Interpreter, capsy
     assert capsys.readouterr().out.startswith("main,t,")
 
 
+@pytest.mark.slow
 def test_where_there_is_none_the_shell_stays(shell: Interpreter, capsys: Capture, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("no database")
     shell.settings.stop_on_error = False

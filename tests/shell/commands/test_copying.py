@@ -77,6 +77,7 @@ def test_rows_go_in_and_out(shell: Interpreter, tmp_path: Path) -> None:
     assert sorted((tmp_path / "out.txt").read_text().split()) == [",8", ",9", "Ada,7"]
 
 
+@pytest.mark.slow
 def test_a_bad_row_leaves_nothing_behind(shell: Interpreter, tmp_path: Path) -> None:
     (tmp_path / "in.csv").write_text("id,born,name\n1,,a\n1,,b\n")
     with pytest.raises(Error):
@@ -95,6 +96,7 @@ def test_duckdbs_import_copies_a_file_into_a_table(shell: Interpreter, tmp_path:
     assert shell.query("select sum(a)::int from imported") == [(3,)]
 
 
+@pytest.mark.slow
 def test_import_makes_a_table_that_is_not_there(shell: Interpreter, tmp_path: Path) -> None:
     (tmp_path / "ducks.csv").write_text("id,born\n1,2026-01-31\n")
     shell.run_text(f".import {tmp_path}/ducks.csv hatched\n.import {tmp_path}/ducks.csv hatched")
@@ -105,6 +107,7 @@ def test_import_makes_a_table_that_is_not_there(shell: Interpreter, tmp_path: Pa
         shell.run_text(f".import {tmp_path}/nosuch.csv geese")
 
 
+@pytest.mark.slow
 def test_values_arrive_as_they_were(shell: Interpreter, tmp_path: Path) -> None:
     file = tmp_path / "odd.parquet"
     odd = (
@@ -118,6 +121,7 @@ def test_values_arrive_as_they_were(shell: Interpreter, tmp_path: Path) -> None:
     assert shell.query(f"SELECT count(*) FROM (FROM odd INTERSECT {odd})") == [(1,)]
 
 
+@pytest.mark.slow
 def test_a_variant_keeps_its_type(shell: Interpreter, tmp_path: Path) -> None:
     with duckdb.connect() as plain:
         plain.execute(f"COPY (SELECT 42::VARIANT AS v) TO '{tmp_path / 'in.parquet'}'")
@@ -126,6 +130,7 @@ def test_a_variant_keeps_its_type(shell: Interpreter, tmp_path: Path) -> None:
     assert shell.query("SELECT variant_typeof(v) LIKE 'INT%' FROM variants") == [(True,)]
 
 
+@pytest.mark.slow
 def test_copy_takes_standard_input_and_output_as_files_and_leaves_what_they_have(tmp_path: Path) -> None:
     script = (
         "CREATE TABLE t (n INT); COPY t FROM STDIN; SELECT 7 AS k; COPY(\nSELECT n + 1 AS m FROM t) TO STDOUT"

@@ -53,6 +53,7 @@ def dump(database: Database, script: str, capsys: Capture) -> str:
     return capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_dump_makes_the_same_again(database: Database, capsys: Capture) -> None:
     script = dump(database, SCRIPT, capsys)
     assert "START 8 " in script
@@ -102,6 +103,7 @@ def test_a_dump_refuses_what_it_cannot_tell(shell: Interpreter) -> None:
         run_command(shell, ".dump")
 
 
+@pytest.mark.slow
 def test_a_pattern_narrows_a_dump(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("CREATE TABLE ducks (id INT) REFERENCE; CREATE TABLE geese (id INT) REFERENCE")
     shell.run_text("INSERT INTO ducks VALUES (1), (2)")
@@ -116,6 +118,7 @@ def test_a_pattern_narrows_a_dump(shell: Interpreter, capsys: Capture) -> None:
         run_command(shell, ".schema swans")
 
 
+@pytest.mark.slow
 def test_a_dump_is_one_result_for_a_file(shell: Interpreter, capsys: Capture, tmp_path: Path) -> None:
     file = tmp_path / "all.txt"
     shell.run_text("CREATE TABLE a REFERENCE AS SELECT 1 AS n; CREATE TABLE b REFERENCE AS SELECT 2 AS n")
@@ -126,12 +129,14 @@ def test_a_dump_is_one_result_for_a_file(shell: Interpreter, capsys: Capture, tm
     assert capsys.readouterr().out == " n\n---\n 3\n"
 
 
+@pytest.mark.slow
 def test_a_view_of_what_is_gone_stays_as_a_comment(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("CREATE TABLE t (a INT) REFERENCE; CREATE VIEW v AS FROM t; DROP TABLE t")
     run_command(shell, ".dump")
     assert capsys.readouterr().out.startswith("/* names what is not there: CREATE VIEW v ")
 
 
+@pytest.mark.slow
 def test_a_dump_has_tables_over_groups_beside_others(database: Database, capsys: Capture) -> None:
     with Database.open(None, shards=1) as east, Database.open(None, shards=1) as west:
         database.gateway.groups = InProcess({"east": east, "west": west})

@@ -11,6 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.shell.commands.sql_help import SQL_STATEMENTS
 
 
+@pytest.mark.slow
 def test_every_example_works(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     with Database.open(None, shards=2) as database, database.session() as session:

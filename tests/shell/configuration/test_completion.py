@@ -23,6 +23,7 @@ def completions(line: str) -> list[str]:
     ).stdout.split()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "expected"),
     [

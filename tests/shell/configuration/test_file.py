@@ -69,6 +69,7 @@ def test_a_file_with_a_password_must_be_private(file: Path) -> None:
     assert service_url("shop") == "duckraft://ada:secret@h"
 
 
+@pytest.mark.slow
 def test_scripts_are_not_configured(tmp_path: Path) -> None:
     home = tmp_path / "duckraft"
     home.mkdir()

@@ -175,6 +175,7 @@ def shell() -> Iterator[Interpreter]:
         interpreter.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*FORMATS, *BINARY_FORMATS])
 def test_every_text_comes_back_or_is_only_seen(shell: Interpreter, tmp_path: Path, name: str) -> None:
     file, by_values = tmp_path / "rows", tmp_path / "by_values"

@@ -17,6 +17,7 @@ from tests.shell.support import environment
 _ZONE = "SET TimeZone = 'America/New_York'"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("expects_many", [False, True])
 def test_every_type_is_printed_as_duckdb_prints_it(database: Database, expects_many: bool) -> None:
     with duckdb.connect() as plain, database.session() as session:
@@ -62,6 +63,7 @@ def test_moments_in_json_are_iso_8601(database: Database) -> None:
         ]
 
 
+@pytest.mark.slow
 def test_arrow_is_not_loaded_for_a_few_numbers_and_pandas_never() -> None:
     code = """
 import sys
@@ -87,6 +89,7 @@ def test_what_python_cannot_hold_comes_as_arrow() -> None:
     assert wants([Column("i", "INTERVAL"), Column("h", "UHUGEINT")]) == ["", "VARCHAR"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("beside", "text"),
     [

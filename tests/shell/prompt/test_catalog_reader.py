@@ -44,6 +44,7 @@ def test_names_are_read_only_if_the_catalog_has_changed(database: Database, read
     assert reader.names is before
 
 
+@pytest.mark.slow
 def test_a_database_that_cannot_answer_leaves_the_names_as_they_are(database: Database) -> None:
     answers = [True]
 
@@ -77,6 +78,7 @@ def test_another_database_has_other_names(database: Database) -> None:
         reader.close()
 
 
+@pytest.mark.slow
 def test_it_ends_with_its_session(database: Database, reader: CatalogReader) -> None:
     tables(reader)
     assert len(database.gateway.sessions.members()) == 1

@@ -63,21 +63,25 @@ def test_columns_in_scope_come_first_with_their_types(completer: ShellCompleter)
     assert offers(completer, "select * from ducks d join geese g on ")[0] == "d.id = g.id"
 
 
+@pytest.mark.slow
 def test_before_a_table_is_named_the_columns_of_all_are_offered(completer: ShellCompleter) -> None:
     assert offers(completer, "select wei")[0] == "weight"
     assert meaning(completer, "select wei") == "ducks"
     assert meaning(completer, "select id") == "2 tables"
 
 
+@pytest.mark.slow
 def test_letters_may_be_left_out(completer: ShellCompleter) -> None:
     assert offers(completer, "from ducks where wgt")[0] == "weight"
     assert offers(completer, "from ducks select date_tr")[0] == "date_trunc("
 
 
+@pytest.mark.slow
 def test_functions_show_what_they_take(completer: ShellCompleter) -> None:
     assert meaning(completer, "select date_trunc") == "(part, timestamp) → TIMESTAMP"
 
 
+@pytest.mark.slow
 def test_keywords_keep_the_case_of_the_statement(completer: ShellCompleter) -> None:
     assert offers(completer, "sel")[0] == "select"
     assert offers(completer, "SEL")[0] == "SELECT"
@@ -132,5 +136,6 @@ def test_the_menu_opens_by_itself_only_where_it_helps(completer: ShellCompleter)
     assert offers(completer, "select", TYPING) == []
 
 
+@pytest.mark.slow
 def test_a_long_text_is_left_alone(completer: ShellCompleter) -> None:
     assert offers(completer, "select 1;\n" * 10_000 + "sel") == []

@@ -72,6 +72,7 @@ def test_a_quick_tab_is_not_lost(terminal: Terminal) -> None:
     terminal.wait_for("d.id = e.id")
 
 
+@pytest.mark.slow
 def test_ctrl_c_cancels_what_runs_and_keeps_the_session(terminal: Terminal) -> None:
     terminal.send(f"begin;{ENTER}")
     terminal.wait_for_end("duckraft*>")
@@ -84,6 +85,7 @@ def test_ctrl_c_cancels_what_runs_and_keeps_the_session(terminal: Terminal) -> N
     terminal.wait_for_end("ROLLBACK\nduckraft>")
 
 
+@pytest.mark.slow
 def test_many_ctrl_cs_do_not_end_the_shell(terminal: Terminal) -> None:
     terminal.send("select 'it begins'; ")
     terminal.send(f"select sum(a.range * b.range) from range(10000000) a, range(1000000) b;{ENTER}")
@@ -114,6 +116,7 @@ def test_a_window_may_change_its_size(terminal: Terminal) -> None:
     terminal.wait_for_end("wide\nduckraft>")
 
 
+@pytest.mark.slow
 def test_ten_thousand_pasted_lines_run_as_one_text(terminal: Terminal) -> None:
     terminal.paste("select count(*) from (values\n" + "(1),\n" * 9_998 + "(1));")
     terminal.wait_for("(1));")
@@ -121,6 +124,7 @@ def test_ten_thousand_pasted_lines_run_as_one_text(terminal: Terminal) -> None:
     terminal.wait_for_end("\n9999\nduckraft>")
 
 
+@pytest.mark.slow
 def test_another_server_takes_over_and_what_was_lost_is_told(tmp_path: Path) -> None:
     with Database.open(shards=1) as database, serving(database, LinesConnection) as second:
         with serving(database, LinesConnection, limits=Limits(drain_timeout_s=0.1)) as first:
@@ -140,6 +144,7 @@ def test_another_server_takes_over_and_what_was_lost_is_told(tmp_path: Path) -> 
             assert terminal.end() == 0, terminal.text
 
 
+@pytest.mark.slow
 def test_a_window_of_one_column_can_be_used(tmp_path: Path) -> None:
     with Terminal("--quiet", *PLAIN, state=tmp_path, columns=1, lines=10) as terminal:
         terminal.send(f"select 6 * 7;{ENTER}")
@@ -148,6 +153,7 @@ def test_a_window_of_one_column_can_be_used(tmp_path: Path) -> None:
         assert terminal.end() == 0
 
 
+@pytest.mark.slow
 def test_a_lost_terminal_ends_the_shell(tmp_path: Path) -> None:
     terminal = Terminal(state=tmp_path)
     terminal.wait_for_end("duckraft>")

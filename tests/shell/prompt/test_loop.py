@@ -41,11 +41,13 @@ def test_a_statement_runs_at_its_semicolon(keys: PipeInput, shell: Interpreter, 
     assert "\n42\n" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_command_needs_no_semicolon(keys: PipeInput, shell: Interpreter, capsys: Capture) -> None:
     type_and_leave(keys, shell, f"\\echo here{ENTER}")
     assert "\nhere\n" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_an_error_comes_back_to_the_prompt(keys: PipeInput, shell: Interpreter, capsys: Capture) -> None:
     type_and_leave(keys, shell, f"selec;{ENTER}select 7;{ENTER}")
     out, err = capsys.readouterr()
@@ -53,17 +55,20 @@ def test_an_error_comes_back_to_the_prompt(keys: PipeInput, shell: Interpreter, 
     assert "\n7\n" in out
 
 
+@pytest.mark.slow
 def test_ctrl_c_drops_the_line_and_stays(keys: PipeInput, shell: Interpreter, capsys: Capture) -> None:
     type_and_leave(keys, shell, f"select 'dropped'{CTRL_C}select 7;{ENTER}")
     assert "\n7\n" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", ["exit", "quit", "QUIT;", "\\q", ".exit"])
 def test_leaving_by_a_word(keys: PipeInput, shell: Interpreter, word: str) -> None:
     keys.send_text(f"{word}{ENTER}")
     assert loop.run_prompt(shell) == 0
 
 
+@pytest.mark.slow
 def test_history_is_private_and_leaves_out_what_begins_with_a_blank(
     keys: PipeInput, shell: Interpreter, tmp_path: Path
 ) -> None:

@@ -20,6 +20,7 @@ def installed(folder: Path, monkeypatch: pytest.MonkeyPatch, files: dict[str, by
     monkeypatch.setattr(sys, "path", [str(folder)])
 
 
+@pytest.mark.slow
 def test_the_real_files_are_found_without_executing_the_package(tmp_path: Path) -> None:
     files = find_flights(tmp_path)
     assert set(files.paths) == set(TABLES)

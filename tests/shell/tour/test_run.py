@@ -29,6 +29,7 @@ def small_tour(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run, "preparation", lambda files, shards: ("CREATE TABLE t AS SELECT 42 AS a",))
 
 
+@pytest.mark.slow
 def test_on_a_real_cluster_it_is_plain_text_and_leaves_nothing_behind(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

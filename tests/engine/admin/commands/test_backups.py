@@ -87,6 +87,7 @@ def test_what_cannot_be_is_refused(tmp_path: Path) -> None:
         assert db.database.catalog.archive == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OF_ARCHIVE)
 def test_no_right_is_enough_to_change_a_setting(database: Database, session: Session, name: str) -> None:
     def refusals(client: Client) -> set[str]:
@@ -132,6 +133,7 @@ def test_the_built_in_role_cannot_be_changed_and_is_not_for_earlier_programs(tmp
     assert store.format == FORMAT_WITH_ARCHIVE
 
 
+@pytest.mark.slow
 def test_columns_are_told_before_a_command_runs(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         db.run("CREATE TABLE t (k INTEGER)")
@@ -144,6 +146,7 @@ def test_columns_are_told_before_a_command_runs(tmp_path: Path) -> None:
             assert describe(db.session.context, sql).columns == db.session.execute(sql).columns
 
 
+@pytest.mark.slow
 def test_a_store_that_is_gone_alarms_until_it_is_back(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         backups = db.database.backups
@@ -159,6 +162,7 @@ def test_a_store_that_is_gone_alarms_until_it_is_back(tmp_path: Path) -> None:
         assert backups.restore_table("t", timedelta(0), name="u").rows == 1
 
 
+@pytest.mark.slow
 def test_an_archive_that_is_behind_has_a_gap_or_no_recent_backup_alarms(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

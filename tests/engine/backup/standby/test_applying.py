@@ -25,6 +25,8 @@ from duckraft.engine.testing import crashpoints
 from tests.engine.backup.standby import workload
 from tests.engine.backup.standby.pair import DEFINED, SAVED, Pair, contents, run
 
+pytestmark = pytest.mark.slow
+
 CRASHES = (f"{SAVED}:2", "all-prepared:2", DEFINED, "decision-synced:2", f"{SAVED}:5", "checkpoint-written")
 
 _FOLLOW = "import sys, duckraft.engine.database as d; d.Database.open(sys.argv[1]).gateway.standby.promote()"
@@ -180,6 +182,7 @@ def _shard_by_shard(commit: Commit) -> Iterator[Commit]:
         yield replace(commit, position=commit.position + offset, parts=parts)
 
 
+@pytest.mark.quick
 def test_a_change_that_the_source_has_made_shard_by_shard_shows_as_one(pair: Pair, by_hand: ByHand) -> None:
     run(pair.source, "ALTER TABLE t RENAME n TO m")
     noted, commit, _concluded = by_hand.changes()
@@ -239,6 +242,7 @@ def test_it_stops_before_a_table_over_groups(pair: Pair, by_hand: ByHand) -> Non
     assert not pair.standby.catalog.grouped
 
 
+@pytest.mark.quick
 def test_a_key_that_was_looked_for_is_found_when_it_has_come(pair: Pair) -> None:
     pair.follow("CREATE TABLE users (id INTEGER PRIMARY KEY, mail VARCHAR UNIQUE) SHARD BY HASH (id)")
     find = "SELECT id FROM users WHERE mail = 'ann'"

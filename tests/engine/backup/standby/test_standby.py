@@ -21,6 +21,8 @@ from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.testing import crashpoints
 from tests.engine.backup.standby.pair import PATIENCE_S, PROMOTED, Pair, contents, run
 
+pytestmark = pytest.mark.slow
+
 TABLE = (
     "CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER) SHARD BY HASH (id)",
     "INSERT INTO t VALUES (1, 1), (2, 2)",
@@ -61,6 +63,7 @@ def refusal(database: Database, *statements: str) -> str:
     return "none"
 
 
+@pytest.mark.quick
 def test_every_change_is_refused_and_leaves_nothing(pair: Pair) -> None:
     pair.follow(
         *TABLE,
@@ -109,6 +112,7 @@ def test_users_follow_and_only_superusers_promote(pair: Pair) -> None:
         assert raised.value.sqlstate == "42501"
 
 
+@pytest.mark.quick
 def test_promote_applies_all_and_lasts(pair: Pair) -> None:
     pair.follow(*TABLE, "CREATE SEQUENCE s")
     ((drawn,),) = run(pair.source, "INSERT INTO t VALUES (3, 3)", "SELECT nextval('s')")
@@ -173,6 +177,7 @@ def test_a_task_of_the_source_goes_on_behind_promoting(pair: Pair) -> None:
     assert run(pair.standby, "SELECT sum(n) FROM t") == [(6,)]
 
 
+@pytest.mark.quick
 def test_a_store_that_is_away_shows_and_is_followed_again(pair: Pair) -> None:
     pair.follow(*TABLE)
     pair.change()
@@ -243,6 +248,7 @@ def test_the_log_of_an_idle_time_may_expire(pair: Pair, monkeypatch: pytest.Monk
     assert run(pair.standby, "SELECT count(*) FROM t") == [(4,)]
 
 
+@pytest.mark.quick
 def test_a_newer_timeline_is_told(pair: Pair) -> None:
     pair.follow(*TABLE)
     pair.archiver.configure(location="")
@@ -252,6 +258,7 @@ def test_a_newer_timeline_is_told(pair: Pair) -> None:
     assert refusal(pair.standby, "PROMOTE") == "55000"
 
 
+@pytest.mark.quick
 def test_the_rules_of_the_source_are_left_to_it(pair: Pair) -> None:
     pair.follow("CREATE ALERT always WHEN true", "ALTER ALERT lock_wait FOR '1min'")
     rules = pair.standby.gateway.alerts.rules()

@@ -20,6 +20,7 @@ def without_scans(monkeypatch):
     monkeypatch.setattr(reach, "everything", lambda table: pytest.fail(f"all of {table} is looked at"))
 
 
+@pytest.mark.slow
 def test_a_subscriber_who_is_cut_off_sees_each_state_of_the_tables_once(tmp_path):
     assert model.check(2, tmp_path, steps=40) > 10
 
@@ -69,6 +70,7 @@ def test_an_upsert_meets_rows_by_any_key_and_generated_columns_are_left_out(tmp_
         assert told(connection, start, "t") == [[("update", (1, "5"), (1, "6"))], [("delete", (1, "6"))]]
 
 
+@pytest.mark.slow
 def test_what_triggers_and_foreign_keys_do_is_part_of_the_transaction(tmp_path):
     with archived(
         tmp_path,
@@ -101,6 +103,7 @@ def test_columns_may_have_any_name(tmp_path):
             ]
 
 
+@pytest.mark.slow
 def test_small_inserts_of_many_sessions_stay_in_their_order_and_whole(tmp_path):
     def write(own, name):
         with own:

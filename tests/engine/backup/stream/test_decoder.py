@@ -8,6 +8,8 @@ import duckraft
 
 from .following import archived, brief, now, run, told
 
+pytestmark = pytest.mark.slow
+
 TABLES = (
     "CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER) SHARD BY RANGE (id) (VALUES LESS THAN (50), MAXVALUE)",
     "CREATE TABLE u (id INTEGER)",

@@ -39,6 +39,7 @@ def until_error(result):
     return caught.value
 
 
+@pytest.mark.slow
 def test_a_snapshot_fits_its_position_and_has_exact_values(connection):
     start = now(connection)
     run(connection, "INSERT INTO t VALUES (2, NULL)")
@@ -69,6 +70,7 @@ def test_progress_goes_on_while_only_other_tables_change(connection, monkeypatch
                 break
 
 
+@pytest.mark.slow
 def test_a_copy_that_runs_out_of_memory_is_made_anew_with_more(tmp_path, monkeypatch):
     rows = "SELECT range AS id, md5(range::VARCHAR) AS v FROM range(1000)"
     with archived(tmp_path, f"CREATE TABLE t AS {rows}", f"CREATE TABLE other AS {rows}") as connection:
@@ -175,6 +177,7 @@ def test_it_takes_the_right_to_read_now_then_and_all_the_time(connection):
         result.fetchone()
 
 
+@pytest.mark.slow
 def test_a_position_outlives_the_process_and_names_mean_what_they_do_in_the_session(tmp_path):
     tables = ("CREATE SCHEMA shop", "CREATE TABLE shop.t (a INTEGER)", "CREATE TABLE t (a INTEGER)")
     with archived(tmp_path, *tables) as connection:

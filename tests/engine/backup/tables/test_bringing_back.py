@@ -69,6 +69,7 @@ def test_a_dropped_table_comes_back_with_all_its_definition(db: Archived, tmp_pa
     assert db.database.backups.verify().result == "same"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kinds", ["*", "int, hugeint, double, varchar, blob, timestamp_tz, small_enum, uuid"]
 )
@@ -80,6 +81,7 @@ def test_values_of_all_types_are_what_they_were(db: Archived, kinds: str) -> Non
     assert db.run(texts.format("u")) == db.run(texts.format("t")) != []
 
 
+@pytest.mark.slow
 def test_a_table_dropped_under_load_is_back_as_it_was_just_before(db: Archived) -> None:
     db.run("CREATE TABLE t (k BIGINT PRIMARY KEY)", "CREATE TABLE other (k BIGINT PRIMARY KEY)")
     acknowledged: dict[str, list[int]] = {"t": [], "other": []}
@@ -108,6 +110,7 @@ def test_a_table_dropped_under_load_is_back_as_it_was_just_before(db: Archived) 
         assert db.run(f"FROM {table} ORDER BY k") == [(k,) for k in keys]
 
 
+@pytest.mark.slow
 def test_sequences_hand_out_no_number_again(db: Archived) -> None:
     db.run(
         "CREATE SEQUENCE shared",
@@ -180,6 +183,7 @@ def test_the_built_in_role_restores_for_others_and_gains_nothing(db: Archived) -
     db.user("owner").execute("DROP TABLE t")
 
 
+@pytest.mark.slow
 def test_the_built_in_role_gets_no_rows_by_a_view_or_by_a_name(db: Archived) -> None:
     db.run("CREATE USER keeper IN ROLE duckraft_backup", "CREATE TABLE t AS SELECT 'secret' AS v")
     moment = now()
@@ -194,6 +198,7 @@ def test_the_built_in_role_gets_no_rows_by_a_view_or_by_a_name(db: Archived) -> 
     )
 
 
+@pytest.mark.slow
 def test_before_the_commit_of_an_alter_a_table_is_as_it_was(db: Archived) -> None:
     db.run("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)", "INSERT INTO t VALUES (1, 'kept')")
     ((position, *_),) = db.run("ALTER TABLE t DROP COLUMN v", "SHOW COMMITS OF t LIMIT 1")
@@ -201,6 +206,7 @@ def test_before_the_commit_of_an_alter_a_table_is_as_it_was(db: Archived) -> Non
     assert db.run(f"RESTORE TABLE t BEFORE POSITION {position + 1} AS w", "FROM w") == [(1,)]
 
 
+@pytest.mark.slow
 def test_a_trigger_whose_owner_is_gone_does_not_become_a_superusers(db: Archived) -> None:
     db.run("CREATE USER ada", "GRANT DEFINE ON SYSTEM TO ada")
     db.run("CREATE TABLE seen (k INTEGER)", "GRANT INSERT ON seen TO ada")
@@ -257,6 +263,7 @@ def test_names_and_moments_mean_what_they_do_in_the_session(db: Archived) -> Non
     assert db.run(f"RESTORE TABLE t AS OF '{local}' AS u")[0][:2] == ("s.u", 1)
 
 
+@pytest.mark.slow
 def test_an_earlier_timeline_restores_too_and_another_databases_does_not(
     db: Archived, tmp_path: Path
 ) -> None:

@@ -17,6 +17,7 @@ CREATE TABLE two AS FROM one LIMIT 0
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES)
 def test_what_a_change_returns_is_kept_exactly(place: str) -> None:
     with connected(place) as connection, duckdb.connect() as plain:

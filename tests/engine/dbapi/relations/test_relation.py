@@ -52,6 +52,7 @@ def outcome(connection: Any, start: str, steps: list[tuple[Any, ...]]) -> Any:
     return relation.columns, len(relation), rows if is_ordered else sorted(rows, key=repr)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_chains_of_steps_give_what_duckdb_gives(con: Connection, plain: Any, seed: int) -> None:
     chance = random.Random(seed)

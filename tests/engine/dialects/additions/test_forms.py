@@ -144,6 +144,7 @@ def test_the_rights_of_each_row_stand_in_a_from(ask: Asking) -> None:
     assert rows == [(0, False), (10, True)]
 
 
+@pytest.mark.slow
 def test_types_of_parameters_are_named(ask: Asking) -> None:
     assert ask("SELECT oidvectortypes([23, 25, 1009])") == [("integer, text, text[]",)]
     assert ask("SELECT DISTINCT oidvectortypes(proargtypes) FROM pg_proc WHERE proname = 'plus1'") == [

@@ -119,6 +119,7 @@ def test_settings_are_told_among_other_things(ask: Asking) -> None:
     assert rows == [("duckdb",)]
 
 
+@pytest.mark.slow
 def test_functions_are_asked_about_names_that_are_put_together(ask: Asking) -> None:
     rows = ask(
         "SELECT obj_description((quote_ident(table_schema) || '.' || quote_ident(table_name))::regclass, 'pg_class')"

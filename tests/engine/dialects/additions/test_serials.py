@@ -21,6 +21,7 @@ def ask() -> Iterator[Asking]:
         yield Asking(session)
 
 
+@pytest.mark.slow
 def test_a_sequence_is_set_behind_the_rows(ask: Asking) -> None:
     sql = """SELECT setval(pg_get_serial_sequence('"t"', 'id'), coalesce(max(id), 1), max(id) IS NOT NULL) FROM t"""
     assert ask(sql) == [(41,)]

@@ -9,6 +9,7 @@ from duckraft.engine.sql.lexer import significant
 from tests.engine.pg_catalog.support import Asking
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "row"),
     [

@@ -12,6 +12,8 @@ from duckraft.engine.errors import IntegrityError
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.memtable import FLUSH_ROWS
 
+pytestmark = pytest.mark.slow
+
 INSERT = "INSERT INTO t VALUES (?, ?)"
 MANY = 20
 
@@ -113,6 +115,7 @@ def test_a_key_of_another_statement_is_refused_at_once(filled: Session, sql: str
         filled.execute(INSERT, [100, 1])
 
 
+@pytest.mark.quick
 def test_savepoints_have_the_rows_before_them(filled: Session) -> None:
     filled.execute("SAVEPOINT a")
     insert(filled, 100, 5)

@@ -20,6 +20,8 @@ from duckraft.engine.storage import duck
 from duckraft.engine.types import Parameters, Row
 from tests.engine.gateway.support import rows
 
+pytestmark = pytest.mark.slow
+
 SETUP = """
     CREATE TABLE t (k BIGINT, g INTEGER, s VARCHAR) SHARD BY HASH (k) SHARDS 3;
     CREATE TABLE u (k BIGINT, a INTEGER) SHARD BY HASH (k) COLOCATE WITH t;
@@ -178,6 +180,8 @@ def test_own_rows_are_seen(tiers: frozenset[Tier] | None, session: Session) -> N
     check(session, CHANGES, list(QUERIES.values()))
 
 
+@pytest.mark.quick_cases(1)
+@pytest.mark.quick
 @pytest.mark.parametrize("strategy", JoinStrategy)
 def test_own_rows_are_seen_where_rows_move(strategy: JoinStrategy, session: Session) -> None:
     session.context.binding = "streamed"
@@ -328,6 +332,7 @@ def check_inside(session: Session, sql: str) -> None:
     assert inside == in_order(rows(session, sql))
 
 
+@pytest.mark.quick
 def test_an_error_of_a_writer_is_the_error_of_the_statement(session: Session) -> None:
     changes = {0: "DELETE FROM t WHERE k = 0", -1: "DELETE FROM names WHERE g = 1"}
     with begun(session, changes) as writers:
@@ -418,6 +423,7 @@ def test_a_union_whose_member_is_null_is_what_it_was(session: Session) -> None:
     check(session, {0: "UPDATE n SET k = k", 1: "DELETE FROM n"}, asked)
 
 
+@pytest.mark.quick
 def test_values_that_do_not_travel_are_refused(session: Session) -> None:
     session.execute(
         "CREATE TABLE n SHARD BY EVENLY SHARDS 3 AS SELECT row(1, 2::UNION(a INTEGER)) AS v FROM range(9)"

@@ -34,11 +34,13 @@ def halves(session: Session) -> list[float]:
     return [session.execute(SELECT, [key]).fetchall()[0][0] for key in range(1, 4)]
 
 
+@pytest.mark.slow
 def test_a_text_is_parsed_once(session: Session) -> None:
     parsed, connection = session.context.parsed, session.context.connections.shard(0)
     assert parsed.statement(connection, SELECT) is parsed.statement(connection, SELECT)
 
 
+@pytest.mark.slow
 def test_a_setting_that_the_parser_heeds_holds_for_known_texts(session: Session) -> None:
     assert halves(session) == [0.5, 1.0, 1.5]
     session.execute("SET integer_division = true")
@@ -47,6 +49,7 @@ def test_a_setting_that_the_parser_heeds_holds_for_known_texts(session: Session)
     assert halves(session) == [0.5, 1.0, 1.5]
 
 
+@pytest.mark.slow
 def test_a_setting_of_all_sessions_holds_for_known_texts_of_this_one(
     database: Database, session: Session
 ) -> None:
@@ -55,6 +58,7 @@ def test_a_setting_of_all_sessions_holds_for_known_texts_of_this_one(
     assert halves(session) == [0, 1, 1]
 
 
+@pytest.mark.slow
 def test_a_known_text_sees_a_changed_definition(session: Session) -> None:
     text = "SELECT * FROM t WHERE k = ?"
     assert session.execute(text, [7]).fetchall() == [(7, "v7")]
@@ -78,6 +82,7 @@ def test_errors_of_a_known_text_have_their_positions(session: Session) -> None:
     assert found == [("22P02", text.index("CAST") + 1)] * 4
 
 
+@pytest.mark.slow
 def test_a_known_text_with_too_few_parameters_is_refused(session: Session) -> None:
     with pytest.raises(ProgrammingError):
         session.execute(SELECT, [])

@@ -17,6 +17,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage.log import EntryKind
 from duckraft.engine.transactions.store import ShardStore
 
+pytestmark = pytest.mark.slow
+
 ROWS = 6
 
 
@@ -130,6 +132,7 @@ def test_locks_of_reading_stay_too(session: Session, other: Session) -> None:
     assert rows(other, "SELECT pg_try_advisory_lock(5)") == [(True,)]
 
 
+@pytest.mark.quick
 def test_a_lock_that_the_session_has_itself_is_in_the_way(session: Session) -> None:
     session.execute("SELECT pg_advisory_lock(5)")
     session.execute("BEGIN")
@@ -175,6 +178,7 @@ def test_what_cannot_be_prepared_is_rolled_back(
     session.execute("UPDATE t SET v = 1 WHERE id = 1")
 
 
+@pytest.mark.quick
 def test_a_transaction_that_has_failed_is_rolled_back_in_place_of_prepared(session: Session) -> None:
     session.execute("BEGIN")
     assert state_of(session, "SELECT nonsense")
@@ -182,6 +186,7 @@ def test_a_transaction_that_has_failed_is_rolled_back_in_place_of_prepared(sessi
     assert state_of(session, "COMMIT PREPARED 'one'") == "42704"
 
 
+@pytest.mark.quick
 def test_only_who_has_prepared_it_and_superusers_may_end_it(database: Database, session: Session) -> None:
     ada, bob = (database.session(Client(name, "postgres", identity=name)) for name in ("ada", "bob"))
     prepare(ada)
@@ -191,6 +196,7 @@ def test_only_who_has_prepared_it_and_superusers_may_end_it(database: Database, 
     session.execute("ROLLBACK PREPARED 'two'")
 
 
+@pytest.mark.quick
 def test_it_is_listed_and_cannot_be_killed(database: Database, session: Session) -> None:
     prepare(session, "UPDATE t SET v = 1")
     ((transaction, statement, shards),) = rows(
@@ -240,6 +246,7 @@ def test_one_that_could_not_be_written_is_rolled_back(
     prepare(session, "UPDATE t SET v = 1")
 
 
+@pytest.mark.quick
 def test_a_database_without_tables_prepares_what_locks_nothing(database: Database) -> None:
     session = database.session()
     prepare(session)

@@ -19,6 +19,7 @@ MADE = (
 ODD = 'it\'s "odd"'
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "names"),
     [

@@ -143,6 +143,7 @@ def test_repeatable_read_has_none_beside_temporary_tables(session: Session) -> N
     assert state_of(session, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ") == "25001"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_what_was_undone_does_not_come_back_when_the_database_is_opened_again(tmp_path: Path) -> None:
     with Database.open(tmp_path / "data", shards=3, threads=2) as database:

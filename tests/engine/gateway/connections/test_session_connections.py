@@ -23,6 +23,7 @@ def session(tmp_path: Path) -> Iterator[Session]:
         yield session
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [0, 1, 2])
 def test_a_log_that_takes_no_more_changes_nothing(
     session: Session, monkeypatch: pytest.MonkeyPatch, number: int
@@ -47,6 +48,7 @@ def test_a_decision_that_may_not_have_reached_the_disk_says_that_the_outcome_is_
     assert rows(session, "SELECT sum(v) FROM t") == [(0,)]
 
 
+@pytest.mark.slow
 def test_interrupting_an_idle_session_does_no_harm(session: Session) -> None:
     session.cancel()
     assert rows(session, "SELECT count(*) FROM t") == [(30,)]

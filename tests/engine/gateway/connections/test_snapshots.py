@@ -18,6 +18,8 @@ from duckraft.engine.types import Row
 from tests.engine.gateway.support import keys_of_three_shards, rows
 from tests.engine.running.support import Beside
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def table(session: Session) -> None:
@@ -54,6 +56,7 @@ def test_what_goes_into_a_table_of_the_session_is_of_one_moment(database: Databa
     assert rows(session, "SELECT DISTINCT v FROM sums") == [(0,)]
 
 
+@pytest.mark.quick
 def test_a_snapshot_that_is_stopped_as_it_is_taken_leaves_no_transaction_open(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

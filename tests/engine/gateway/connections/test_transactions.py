@@ -69,6 +69,7 @@ def in_thread(call: Callable[[], object]) -> tuple[threading.Thread, list[object
     return thread, outcome
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("count", [2, 3])
 def test_of_a_circle_over_several_shards_the_youngest_gives_way(
@@ -204,6 +205,7 @@ def test_a_hot_key_gets_every_change(database: Database, session: Session) -> No
     assert rows(session, "SELECT v FROM t WHERE k = 1") == [(60,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("wanted", [CHANGE.format(1), "DROP TABLE t", "LOCK RESOURCE 'import'"])
 def test_closing_the_database_ends_open_transactions_and_waits(tmp_path: Path, wanted: str) -> None:
@@ -230,6 +232,7 @@ def test_an_export_that_could_not_keep_to_the_snapshot_is_refused(database: Data
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_tables_that_a_foreign_key_links_are_locked_in_one_order(database: Database) -> None:
     """Or else who adds to the one and who adds to the other would often end in a deadlock."""

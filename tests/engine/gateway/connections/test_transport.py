@@ -52,6 +52,7 @@ def all_types(database: Database) -> list[str]:
         return [name for name, *_ in duck.rows(connection, "DESCRIBE FROM test_all_types()")]
 
 
+@pytest.mark.slow
 def test_every_type_arrives_as_it_was(database: Database, streamed: Session) -> None:
     names = all_types(database)
     assert len(names) > 40
@@ -64,6 +65,7 @@ def test_every_type_arrives_as_it_was(database: Database, streamed: Session) -> 
         assert rows(streamed, query) == expected, name
 
 
+@pytest.mark.quick_cases(7)
 @pytest.mark.parametrize("value", VALUES.values(), ids=VALUES.keys())
 def test_values_that_arrow_would_change_arrive_as_they_were(value: str, streamed: Session) -> None:
     streamed.execute(

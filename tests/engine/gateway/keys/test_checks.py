@@ -178,6 +178,7 @@ def test_a_snapshot_hides_no_orphan(database: Database, session: Session, first:
     assert error_of(session, second).sqlstate == "40001"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_executemany_is_checked(tmp_path: Path) -> None:
     with connect(tmp_path / "db") as connection:
@@ -237,6 +238,7 @@ def test_what_keeps_a_grandchild_keeps_all(database: Database, session: Session)
     assert contents(database) == before
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_what_went_along_is_gone_after_a_crash(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:
@@ -284,6 +286,7 @@ def test_no_road_leaves_a_duplicate(database: Database, session: Session, tmp_pa
     assert contents(database) == before
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_large_table_is_checked_in_several_passes(
     session: Session, monkeypatch: pytest.MonkeyPatch
@@ -311,6 +314,7 @@ def test_values_may_pass_from_row_to_row(session: Session) -> None:
     assert rows(session, "FROM seat ORDER BY id") == [(1, 2, 2), (2, 1, 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("end", ["COMMIT", "SET CONSTRAINTS ALL IMMEDIATE"])
 def test_rows_that_wait_for_duckdb_are_checked_too(session: Session, end: str) -> None:

@@ -34,6 +34,7 @@ def test_a_look_up_goes_to_one_shard(session: Session) -> None:
     assert looked_up(session, "own") == ([(-1,)], 1)
 
 
+@pytest.mark.slow
 def test_a_value_is_found_wherever_it_has_gone(session: Session) -> None:
     looked_up(session, "é1")
     for number in range(-1, -5, -1):
@@ -62,6 +63,7 @@ def test_a_look_up_during_which_the_value_moves_runs_again(
     assert looked_up(session, "é1")[0] == [(elsewhere,)]
 
 
+@pytest.mark.slow
 def test_a_snapshot_finds_what_was_gone_when_the_filter_was_made(
     database: Database, session: Session
 ) -> None:
@@ -74,6 +76,7 @@ def test_a_snapshot_finds_what_was_gone_when_the_filter_was_made(
     assert [looked_up(session, f"é{i}")[0] for i in range(4)] == [[(i,)] for i in range(4)]
 
 
+@pytest.mark.slow
 def test_new_values_cost_no_query(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     session.execute("INSERT INTO u VALUES (?, ?)", [2000, "first"])
     with monkeypatch.context() as patch:
@@ -84,6 +87,7 @@ def test_new_values_cost_no_query(session: Session, monkeypatch: pytest.MonkeyPa
         assert error_of(session, "INSERT INTO u VALUES (?, ?)", [3000, email]).sqlstate == "23505"
 
 
+@pytest.mark.slow
 def test_what_is_not_committed_when_a_filter_is_made_is_in_it(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("INSERT INTO u VALUES (-1, 'late')")
@@ -94,6 +98,7 @@ def test_what_is_not_committed_when_a_filter_is_made_is_in_it(database: Database
     assert error_of(other, "INSERT INTO u VALUES (-2, 'late')").sqlstate == "23505"
 
 
+@pytest.mark.slow
 def test_loads_add_to_it(session: Session) -> None:
     load = "INSERT INTO u SELECT i, 'é' || (i - {}) FROM range({}, {} + 1100) AS r(i)"
     for first in (2000, 4000, 6000):

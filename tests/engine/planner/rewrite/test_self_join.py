@@ -57,6 +57,7 @@ def test_what_would_mean_something_else_is_left_alone(star, sql):
     assert REASON not in star.reason(sql)
 
 
+@pytest.mark.slow
 def test_a_macro_is_not_called_in_place_of_an_aggregate():
     with shop() as own:
         own.session.execute("CREATE MACRO max(x) AS min(x)")

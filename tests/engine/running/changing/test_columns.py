@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from duckraft.engine.database import Database
 from duckraft.engine.running.changing.columns import (
     described_columns,
@@ -12,6 +14,8 @@ from duckraft.engine.running.changing.columns import (
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of
+
+pytestmark = pytest.mark.slow
 
 
 def test_generated_columns_are_not_inserted_into(database: Database, session: Session) -> None:

@@ -68,6 +68,7 @@ def test_they_fire_once_on_every_road(session: Session, tmp_path: Path, sql: str
         run(session, "DELETE FROM t", "DELETE FROM log")
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_executemany_fires_for_each_set() -> None:
     with duckraft.connect() as connection:
@@ -222,6 +223,7 @@ def test_no_session_loses_what_the_trigger_of_another_has_added(database: Databa
     assert rows(session, "SELECT v FROM log") == [(24,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_log_that_is_run_again_fires_nothing(tmp_path: Path) -> None:
     with Database.open(tmp_path / "a", shards=2) as database:
@@ -233,6 +235,7 @@ def test_a_log_that_is_run_again_fires_nothing(tmp_path: Path) -> None:
         assert rows(session, LOG) == [("new", 1, 1), ("new", 2, 2)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_replica_fires_them_when_it_is_the_primary_and_not_before(tmp_path: Path) -> None:
     with Members(tmp_path) as members:

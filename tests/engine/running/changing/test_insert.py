@@ -53,6 +53,7 @@ def test_forms_of_insert(session: Session, sql: str, parameters: Parameters, exp
     assert rows(session, "FROM t ORDER BY k") == expected
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_every_row_is_on_the_shard_of_its_key(database: Database, session: Session) -> None:
     session.execute("INSERT INTO t (k) SELECT range FROM range(500)")

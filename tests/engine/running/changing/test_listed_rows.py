@@ -13,6 +13,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.running.changing import listed_rows
 from duckraft.engine.session import Session
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def session() -> Iterator[Session]:
@@ -133,6 +135,7 @@ def test_columns_defaults_and_constraints_are_as_ever(session: Session, read: li
     assert read == [True] * 3  # And the one that failed.
 
 
+@pytest.mark.quick
 def test_a_temporary_table_of_the_same_name_is_meant(session: Session, read: list[bool]) -> None:
     session.execute("CREATE TABLE t (id BIGINT)")
     session.execute("CREATE TEMP TABLE t (id BIGINT)")

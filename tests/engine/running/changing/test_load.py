@@ -14,6 +14,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import views
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.slow
+
 
 def loaders() -> list[str]:
     return [thread.name for thread in threading.enumerate() if thread.name.startswith("duckraft-load")]
@@ -161,6 +163,7 @@ def test_batches_that_are_joined_keep_every_value(session: Session, monkeypatch:
     assert rows(session, "FROM t ORDER BY k") == rows(session, query)
 
 
+@pytest.mark.quick
 def test_bytes_beyond_the_reach_of_views_are_refused(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -35,6 +35,7 @@ def move_and_count(database, level, seed):
     return added
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 @pytest.mark.parametrize("key", ["", "PRIMARY KEY"])
 def test_no_row_and_no_change_is_lost_or_doubled_also_behind_a_crash(tmp_path, level, key):

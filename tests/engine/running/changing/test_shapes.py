@@ -256,6 +256,7 @@ VALUES = (
 LITERALS = ("NULL", "true", "1", "5000000000", "1.5", "22.250", "'abc'", "'1'", "DATE '2020-01-02'", "[1, 2]")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", TYPES)
 def test_duckdb_casts_each_row_of_a_values_list_as_if_it_were_alone(kind: str) -> None:
     """Were it to find one type for all rows first, as in a query, 1 and true would not become '1' and 'true'."""

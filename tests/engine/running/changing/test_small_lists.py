@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from decimal import Decimal
 
+import pytest
+
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
+
+pytestmark = pytest.mark.slow
 
 
 def test_negative_decimals_keep_all_their_digits(session: Session) -> None:

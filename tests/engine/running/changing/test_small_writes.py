@@ -16,6 +16,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
 from tests.engine.gateway.support import contents, error_of, rows
 
+pytestmark = pytest.mark.slow
+
 WAIT_S = 60.0
 INSERT = "INSERT INTO t VALUES (?, ?, ?)"
 
@@ -180,6 +182,7 @@ def test_definitions_may_change_in_between(session: Session) -> None:
     assert rows(session, "SELECT k, more FROM t WHERE k IN (1, 2) ORDER BY k") == [(1, 8), (2, 9)]
 
 
+@pytest.mark.quick
 def test_a_value_that_duckdb_does_not_take_is_the_error_of_its_statement(
     database: Database, session: Session
 ) -> None:

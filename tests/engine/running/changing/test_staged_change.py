@@ -9,6 +9,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def table(session: Session) -> None:

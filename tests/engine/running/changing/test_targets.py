@@ -178,6 +178,7 @@ def test_a_longer_list_is_dealt_out(database: Database) -> None:
     assert (set(target.shards), target.turn) == ({0, 1, 2}, None)
 
 
+@pytest.mark.slow
 def test_rows_are_only_written_on_the_shards_that_are_told(database: Database, session: Session) -> None:
     for sql in (
         *(f"INSERT INTO t VALUES ({k}, 'x', {k})" for k in range(20)),
@@ -198,6 +199,7 @@ def test_rows_are_only_written_on_the_shards_that_are_told(database: Database, s
         assert written <= told
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "clause",
     [
@@ -235,6 +237,7 @@ def test_no_target_is_told_for_what_is_not_a_table_of_the_database(
     assert [targets(database, sql) for sql in changes] == [()] * 4
 
 
+@pytest.mark.slow
 def test_a_macro_may_read_anything(database: Database, session: Session) -> None:
     session.execute("CREATE MACRO highest() AS (SELECT max(n) FROM t)")
     assert keys(database, "UPDATE t SET n = highest() WHERE k = 7") is None

@@ -11,6 +11,7 @@ from tests.engine.gateway.support import rows
 pytestmark = pytest.mark.sql
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize(
     ("sql", "name"),

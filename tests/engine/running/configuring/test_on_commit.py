@@ -13,6 +13,7 @@ from tests.engine.gateway.support import error_of, rows
 pytestmark = pytest.mark.sql
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 @pytest.mark.parametrize("protocol", [EMBEDDED, "lines"])

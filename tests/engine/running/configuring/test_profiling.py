@@ -17,6 +17,7 @@ def profiled(session: Session) -> None:
     session.execute("SET enable_profiling = 'json'")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sql", ["SELECT sum(k) FROM t", "FROM t WHERE k = 7", "FROM t"])
 def test_a_query_gives_one_profile_with_its_scans(
     session: Session, sql: str, capfd: pytest.CaptureFixture[str]

@@ -70,6 +70,7 @@ def outcome(run: object) -> object:
     return described, sorted(map(repr, found))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 def test_a_form_does_what_it_does_on_one_duckdb(tmp_path: Path, form: str) -> None:
     plain = duckdb.connect()
@@ -173,6 +174,7 @@ def test_a_renamed_key_still_leads_to_the_shard(session: Session) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_a_view_gets_another_name(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()

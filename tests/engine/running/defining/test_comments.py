@@ -57,6 +57,7 @@ def listed(run: object) -> list[object]:
     return [run(sql) for sql in LISTS]  # type: ignore[operator]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "later",
     [

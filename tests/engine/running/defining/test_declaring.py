@@ -18,6 +18,7 @@ def declared(session: Session, name: str = "t") -> dict[str, str]:
     return {column.name: column.declared for column in table.columns if column.declared}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "after"),
     [
@@ -43,6 +44,7 @@ def test_a_type_stays_with_its_column(tmp_path: Path, sql: str, after: dict[str,
         assert declared(session) == after
 
 
+@pytest.mark.slow
 def test_a_table_takes_them_along() -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, a VARCHAR(5))")
@@ -77,6 +79,7 @@ def test_an_export_has_them(tmp_path: Path) -> None:
         assert plain.execute("SELECT k, a, b FROM t").fetchall() == [(1, "a", 2)]
 
 
+@pytest.mark.slow
 def test_the_statements_that_make_the_database_again_have_them() -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute(f"CREATE TABLE t ({_COLUMNS})")
@@ -86,6 +89,7 @@ def test_the_statements_that_make_the_database_again_have_them() -> None:
         assert declared(session) == _DECLARED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("query", "after"),
     [

@@ -29,6 +29,7 @@ def left(path: Path, *statements: str) -> Path:
     return copy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("checkpoint", [(), ("CHECKPOINT",)])
 @pytest.mark.parametrize(
     ("change", "expected"),

@@ -83,6 +83,7 @@ def test_a_schema_goes_with_its_foreign_keys(database: Database, session: Sessio
     assert database.catalog.tables == {}
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
     database: Database, session: Session
@@ -105,6 +106,7 @@ def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
     assert error_of(session, "DELETE FROM p").sqlstate == "23503"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_key_that_duckdb_keeps_to_the_table_itself_goes_first(session: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE")

@@ -11,6 +11,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import create_as_before, error_of, rows
 
+pytestmark = pytest.mark.slow
+
 
 def _indexes(database: Database) -> list[str]:
     """The indexes of all shards, as DuckDB writes them."""
@@ -78,6 +80,7 @@ def test_an_index_stays_with_its_column(database: Database, session: Session) ->
     assert _indexes(database) == []
 
 
+@pytest.mark.quick
 def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
     create_as_before(session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
     error = error_of(session, "ALTER TABLE t RENAME v TO w")

@@ -31,6 +31,7 @@ def count(database: Database, name: str = "i") -> int:
         return len(duck.rows(connection, "FROM duckdb_indexes() WHERE index_name = ?", [name]))
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_an_index_is_on_every_shard(database: Database, session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
@@ -43,6 +44,7 @@ def test_an_index_is_on_every_shard(database: Database, session: Session) -> Non
     assert database.catalog.pending is None
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_of_several_indexes_none_is_dropped(database: Database, session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
@@ -51,6 +53,7 @@ def test_of_several_indexes_none_is_dropped(database: Database, session: Session
     assert (count(database, "i"), count(database, "j")) == (3, 3)
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE u (k INT) SHARD BY HASH (k) SHARDS 1")
@@ -60,6 +63,7 @@ def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, sess
     assert error_of(session, "CREATE INDEX i ON t (v)").sqlstate == "42P07"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_indexes_of_schemas_do_not_meet(database: Database, session: Session) -> None:
     session.execute("CREATE SCHEMA s")
@@ -91,6 +95,7 @@ def test_a_unique_index_without_the_shard_key_is_kept_until_it_is_dropped(
     assert error_of(session, f"CREATE UNIQUE INDEX i ON t ({columns})").sqlstate == "23505"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
@@ -116,6 +121,7 @@ def test_an_index_goes_with_its_column(session: Session) -> None:
     assert rows(session, "FROM t ORDER BY ALL LIMIT 1") == [(0, "x")]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_an_index_is_evaluated_alike_for_all_sessions(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:

@@ -35,6 +35,7 @@ def test_lists_tell_the_key(session: Session) -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_key_lasts(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:

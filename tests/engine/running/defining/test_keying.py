@@ -10,6 +10,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 
+pytestmark = pytest.mark.slow
+
 _TABLE = "CREATE TABLE t (a INTEGER NOT NULL, b VARCHAR DEFAULT 'x', CHECK (a > 0)) SHARD BY EVENLY SHARDS 3"
 
 

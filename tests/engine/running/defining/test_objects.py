@@ -26,6 +26,7 @@ def reopened(path: Path, before: list[str], query: str, reopen: bool) -> list[tu
         return rows(database.session(), query)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reopen", [False, True])
 @pytest.mark.parametrize(
     ("before", "query", "expected"),
@@ -96,6 +97,7 @@ def test_definitions_last(
     assert reopened(tmp_path / "db", [first, *before], query, reopen) == expected
 
 
+@pytest.mark.slow
 def test_a_view_whose_table_was_dropped_comes_back_with_it(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()

@@ -107,6 +107,7 @@ def test_what_the_rows_do_not_allow_changes_nothing(
     )
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_it_lasts(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
@@ -130,6 +131,7 @@ def test_a_unique_key_that_foreign_keys_need_stays(session: Session) -> None:
         assert error_of(session, f"ALTER TABLE p DROP CONSTRAINT {name}").sqlstate == "2BP01"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_table_whose_foreign_key_duckdb_keeps_is_still_known_to_its_parent(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database:

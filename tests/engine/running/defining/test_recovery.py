@@ -61,6 +61,7 @@ def outcomes(folder: Path, before: list[str], statement: str, check: list[str]) 
     return [json.loads(line)[1] for line in done.stdout.splitlines()]
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(
     ("before", "statement", "check", "old", "new"),
     [
@@ -103,6 +104,7 @@ def test_a_kill_at_any_step_leaves_the_old_or_the_new(
         assert rows(session, "SELECT count(*) FROM t") == [(0,)]
 
 
+@pytest.mark.slow
 def test_after_a_kill_no_number_is_given_twice(tmp_path: Path) -> None:
     statement = "INSERT INTO u (v) SELECT range FROM range(100)"
     check = [
@@ -117,6 +119,7 @@ def test_after_a_kill_no_number_is_given_twice(tmp_path: Path) -> None:
     assert (found[0], found[-1]) == ([[[True, True]], [[True]]], [[[True, True]], [[True]]])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "before",
     [

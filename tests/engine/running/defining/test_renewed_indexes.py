@@ -17,6 +17,7 @@ TABLE = "CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR) SHARD BY HASH (id)"
 NUMBER = "MACRO number(x) AS x::INT"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", ["CREATE OR REPLACE", "DROP MACRO number; CREATE"])
 def test_rows_can_be_deleted_whose_index_calls_a_macro_with_another_meaning(
     tmp_path: Path, first: str

@@ -144,6 +144,7 @@ def crashed(path: Path, copy: Path) -> Database:
     return Database.open(copy)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "draw",
     [
@@ -177,6 +178,7 @@ def test_after_a_crash_no_value_is_given_out_again(tmp_path: Path, draw: str) ->
                 assert rows(found.session(), "SELECT nextval('s')")[0][0] > max(given)
 
 
+@pytest.mark.slow
 def test_rows_of_a_stream_are_reserved_before_they_are_given(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
@@ -187,6 +189,7 @@ def test_rows_of_a_stream_are_reserved_before_they_are_given(tmp_path: Path) -> 
             assert rows(found.session(), "SELECT nextval('s')")[0][0] > first[-1][0]
 
 
+@pytest.mark.slow
 def test_closing_leaves_no_gap_and_a_crash_one_of_a_block(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
@@ -198,6 +201,7 @@ def test_closing_leaves_no_gap_and_a_crash_one_of_a_block(tmp_path: Path) -> Non
             assert rows(found.session(), "SELECT nextval('s')") == [(2 + BLOCK + 1,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clauses", ["MAXVALUE 500", "INCREMENT BY -1 MINVALUE -500 MAXVALUE -1"])
 def test_a_crash_does_not_use_up_a_short_sequence(tmp_path: Path, clauses: str) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
@@ -208,6 +212,7 @@ def test_a_crash_does_not_use_up_a_short_sequence(tmp_path: Path, clauses: str) 
             assert 1 < abs(rows(found.session(), "SELECT nextval('s')")[0][0]) < 10
 
 
+@pytest.mark.slow
 def test_a_sequence_that_is_not_drawn_from_keeps_its_place(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
@@ -235,6 +240,7 @@ def test_a_block_is_saved_once(database: Database, session: Session, monkeypatch
     assert saved == [database.catalog]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_what_cannot_be_reserved_is_not_given(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
@@ -253,6 +259,7 @@ def test_what_cannot_be_reserved_is_not_given(
     assert contents(database) == before
 
 
+@pytest.mark.slow
 def test_sequences_last(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()

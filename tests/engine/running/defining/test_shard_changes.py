@@ -18,6 +18,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, fail_once, rows
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
@@ -179,6 +181,7 @@ def test_what_the_shards_have_changed_stays_though_the_catalog_cannot_be_saved_a
             assert database.catalog.pending is None
 
 
+@pytest.mark.quick
 def test_a_column_is_filled_at_random_beside_values_that_arrow_does_not_carry(session: Session) -> None:
     session.execute("CREATE TABLE t (v VARIANT)")
     session.execute("INSERT INTO t VALUES (1), ('x')")

@@ -121,6 +121,7 @@ def test_an_error_changes_nothing(database: Database, session: Session, sql: str
     assert rows(session, "SELECT count(*) FROM v") == [(10,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_catalog_that_cannot_be_saved_leaves_no_table(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch

@@ -98,6 +98,7 @@ def test_system_tables_take_none(session: Session) -> None:
     assert error_of(session, sql).sqlstate == "42501"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
     session: Session, monkeypatch: pytest.MonkeyPatch
@@ -110,6 +111,7 @@ def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
     assert rows(session, LISTED) == rows(session, "FROM s.log") == []
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_an_import_makes_them_behind_the_rows(session: Session, tmp_path: Path) -> None:
     session.execute("INSERT INTO t VALUES (1, 1)")

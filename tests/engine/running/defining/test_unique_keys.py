@@ -106,6 +106,7 @@ def test_what_cannot_be_changes_nothing(
     assert database.catalog.tables == before
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_they_come_back_from_an_export_that_duckdb_reads_too(
     database: Database, session: Session, tmp_path: Path

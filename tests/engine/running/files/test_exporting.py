@@ -13,6 +13,8 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 CLAUSES = {
     "t": "SHARD BY HASH (a) SHARDS 3",
     "u": "SHARD BY RANGE (x) (VALUES LESS THAN (5), MAXVALUE)",
@@ -208,6 +210,7 @@ def test_nested_values_survive_json(filled: Session, other: Session, tmp_path: P
     assert everything(other) == everything(filled)
 
 
+@pytest.mark.quick
 def test_what_a_plain_duckdb_exported_is_imported(other: Session, tmp_path: Path) -> None:
     plain = duckdb.connect()
     plain.execute("CREATE SCHEMA s")
@@ -245,6 +248,7 @@ def test_tables_over_groups_come_back_over_the_same_groups_or_here(
         group.close()
 
 
+@pytest.mark.quick
 def test_errors_of_export_and_import(filled: Session, tmp_path: Path) -> None:
     assert error_of(filled, f"EXPORT DATABASE '{tmp_path}' (FORMAT nope)").sqlstate == "42883"
     assert error_of(filled, f"EXPORT DATABASE nosuch TO '{tmp_path}'").sqlstate == "42P01"
@@ -302,6 +306,7 @@ def test_views_that_read_views_with_later_names_come_back(
     assert rows(other, "SELECT comment FROM duckdb_views() WHERE view_name = 'a'") == [("first",)]
 
 
+@pytest.mark.quick
 def test_a_failed_import_takes_away_only_the_tables_that_were_not_there(
     session: Session, tmp_path: Path
 ) -> None:
@@ -422,6 +427,7 @@ def test_a_copy_that_fails_leaves_the_other_database_as_it_was(filled: Session) 
     assert rows(filled, "SHOW TABLES FROM other") == [("r",)]
 
 
+@pytest.mark.quick
 def test_a_copy_that_fails_leaves_this_database_as_it_was(other: Session) -> None:
     other.execute("CREATE TABLE b (mine INT)")
     before = names(other)
@@ -445,6 +451,7 @@ def test_a_database_is_copied_from_an_attached_one(filled: Session, other: Sessi
     assert everything(other) == everything(filled)
 
 
+@pytest.mark.quick
 def test_other_databases_are_exported_and_copied_by_duckdb(session: Session, tmp_path: Path) -> None:
     session.execute("ATTACH ':memory:' AS one")
     session.execute("ATTACH ':memory:' AS two")

@@ -66,6 +66,7 @@ PLAIN = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", PLAIN.values(), ids=PLAIN.keys())
 def test_nothing_is_told_of_a_plain_file(session: Session, text: str) -> None:
     Path("t.csv").write_text(text, newline="")
@@ -83,6 +84,7 @@ READ_BOTH_WAYS = (
 )
 
 
+@pytest.mark.slow
 def test_dates_that_can_be_read_both_ways(session: Session) -> None:
     Path("t.csv").write_text("id,day\n1,03/04/2026\n2,05/06/2026\n")
     session.execute("CREATE TABLE t (id INTEGER, day DATE)")
@@ -178,6 +180,7 @@ def test_lines_that_are_taken_for_one_value(session: Session) -> None:
     assert message.startswith("t.csv: each line is read as one value, though most have 2 parted by ','")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("last", "lost"), [("1.5", "1.5 is rounded"), ("0123", "0123 loses its zeros")])
 def test_a_type_that_only_the_first_rows_suggest(session: Session, last: str, lost: str) -> None:
     Path("t.csv").write_text(
@@ -188,6 +191,7 @@ def test_a_type_that_only_the_first_rows_suggest(session: Session, last: str, lo
     assert told(session, "SELECT max(a) FROM 't.csv'") == []  # DuckDB has seen it.
 
 
+@pytest.mark.slow
 def test_a_first_row_that_may_be_no_header(session: Session) -> None:
     Path("t.csv").write_text("Ada,Berlin\nBo,Paris\n")
     session.execute("CREATE TABLE t (name VARCHAR, city VARCHAR)")
@@ -215,6 +219,7 @@ def test_nothing_is_told_of_plain_json(session: Session, text: str) -> None:
     assert told(session, "FROM 't.json'") == []
 
 
+@pytest.mark.slow
 def test_dates_of_json_that_can_be_read_both_ways(session: Session) -> None:
     Path("t.json").write_text('[{"id": 1, "day": "03-04-2026"}]')
     assert told(session, "FROM 't.json'") == [READ_BOTH_WAYS.replace("/", "-")]
@@ -247,12 +252,14 @@ def test_numbers_of_json_that_lose_something(session: Session) -> None:
     assert told(session, "FROM 't.json'") == ['column "a" is read as BIGINT, in which 1.5 is rounded']
 
 
+@pytest.mark.slow
 def test_an_integer_column_rounds(session: Session) -> None:
     Path("t.csv").write_text("a,b\n1.5,1.0\n")
     session.execute("CREATE TABLE t (a INTEGER, b INTEGER)")
     assert told(session, "COPY t FROM 't.csv'") == ['column "a" is read as INTEGER, in which 1.5 is rounded']
 
 
+@pytest.mark.slow
 def test_files_are_found_by_parameters_patterns_and_when_compressed(session: Session) -> None:
     text = "id,day\n1,03/04/2026\n"
     Path("a-1.csv").write_text(text)
@@ -271,6 +278,7 @@ def test_a_query_that_is_run_again_for_arrow_tells_once(session: Session) -> Non
     assert [notice.message for notice in session.take_notices()] == [READ_BOTH_WAYS]
 
 
+@pytest.mark.slow
 def test_a_node_tells_of_the_files_that_the_primary_gets() -> None:
     with two_nodes() as node, node.database.session() as session:
         session.execute("CREATE TABLE u (day DATE)")

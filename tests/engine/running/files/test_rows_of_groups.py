@@ -17,6 +17,8 @@ from duckraft.engine.running.files import rows_of_groups
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 Over = Callable[..., Session]
 SUMS = "SELECT (SELECT sum(v) FROM a), (SELECT sum(v) FROM b), (SELECT sum(v) FROM here)"
 

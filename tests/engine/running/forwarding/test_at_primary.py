@@ -18,6 +18,8 @@ from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.support import Beside, until
 from tests.engine.two_nodes import Node, alone
 
+pytestmark = pytest.mark.slow
+
 COUNT = "SELECT count(*) FROM t"
 SLOW = "CREATE TABLE slow AS FROM range(100000000000)"
 
@@ -69,6 +71,7 @@ def test_nobody_waits_for_a_primary_while_most_nodes_are_gone(node: Node, replic
     replica.execute(sql)
 
 
+@pytest.mark.quick
 def test_waiting_for_a_primary_can_be_cancelled(node: Node, replica: Session) -> None:
     replica.execute("SET statement_timeout = '50ms'")
     with without_primary(node), pytest.raises(QueryCanceledError, match="statement timeout"):
@@ -132,6 +135,7 @@ def test_a_commit_after_the_primary_is_gone_says_that_nothing_was_committed(
     assert rows(replica, COUNT) == [(3,)]
 
 
+@pytest.mark.quick
 def test_a_transaction_of_a_node_that_was_the_primary_is_lost(node: Node) -> None:
     assert node.primary is not None
     old = node.primary
@@ -176,6 +180,7 @@ def test_what_is_locked_on_a_node_that_was_the_primary_is_locked_no_more_and_its
         assert error_of(session, "SELECT 1 FROM t FOR UPDATE").sqlstate == sqlstate
 
 
+@pytest.mark.quick
 def test_a_change_that_was_under_way_where_the_primary_was_runs_again(node: Node) -> None:
     assert node.primary is not None
     old, cluster = node.primary, node.primary.gateway.cluster
@@ -200,6 +205,7 @@ def test_a_conflict_at_the_primary_is_told_and_not_tried_again(node: Node, repli
     assert replica.execute("UPDATE t SET n = 'x'").rowcount == 3
 
 
+@pytest.mark.quick
 def test_a_dead_primary_that_is_known_still_is_waited_for(node: Node, replica: Session) -> None:
     def connect() -> NoReturn:
         node.connects = None
@@ -226,6 +232,7 @@ def test_a_served_session_is_of_no_use_once_its_node_is_not_the_primary(node: No
     assert rows(replica, COUNT) == [(5,)]
 
 
+@pytest.mark.quick
 def test_locks_of_the_session_are_kept_at_the_primary_and_their_loss_is_told(
     node: Node, replica: Session
 ) -> None:
@@ -262,6 +269,7 @@ def test_a_cancel_and_a_timeout_reach_the_primary(node: Node, replica: Session) 
     assert replica.execute("INSERT INTO t VALUES (4, 'd')").rowcount == 1
 
 
+@pytest.mark.quick
 def test_a_primary_that_does_not_answer_is_given_up(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(at_primary, "_PATIENCE_S", 0.05)
     node.ignores_cancel = True

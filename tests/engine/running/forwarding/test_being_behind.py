@@ -8,6 +8,8 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def behind(node: Node, replica: Session) -> None:
@@ -29,6 +31,7 @@ def test_the_primary_answers_queries(node: Node, replica: Session) -> None:
     assert node.sent == []
 
 
+@pytest.mark.quick
 def test_the_primary_may_be_lost_before_a_row_was_shown(node: Node, replica: Session) -> None:
     replica.execute("SET failover_timeout = '10s'")
     node.loses = "SELECT n"

@@ -12,6 +12,8 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node
 
+pytestmark = pytest.mark.slow
+
 VALUES = [
     ("BIGINT", "-9223372036854775808"),
     ("HUGEINT", "170141183460469231731687303715884105727"),

@@ -15,6 +15,8 @@ from duckraft.engine.transactions.transaction import State
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node, alone
 
+pytestmark = pytest.mark.slow
+
 COUNT = "SELECT count(*) FROM t"
 
 
@@ -238,6 +240,7 @@ def test_sequences_are_drawn_from_at_the_primary(node: Node, replica: Session) -
         assert error_of(replica, sql).sqlstate == "0A000", sql
 
 
+@pytest.mark.quick
 def test_temporary_tables_are_of_this_node_and_their_rows_go_where_they_are_needed(
     node: Node, replica: Session
 ) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from duckraft.engine.gateway.consistency import Consistency
 from duckraft.engine.running.forwarding.read_consistency import ReadConsistency
 from duckraft.engine.session import Session
@@ -26,6 +28,7 @@ def test_a_strong_read_of_another_node_than_the_primary_has_to_ask(node: Node) -
     assert reads.is_met(here)
 
 
+@pytest.mark.slow
 def test_lookups_without_a_worker_keep_to_it(node: Node, replica: Session) -> None:
     by_key = "SELECT n FROM t WHERE id = $1"
     for _ in range(3):

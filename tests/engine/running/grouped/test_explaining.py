@@ -30,6 +30,7 @@ def lines(session: Session, sql: str) -> list[str]:
     return [line for (line,) in session.execute(sql).fetchall()]
 
 
+@pytest.mark.slow
 def test_a_plan_names_the_groups_that_read(session: Session) -> None:
     found = lines(session, "EXPLAIN SELECT count(*) FROM t")
     assert found[0].startswith("Split")
@@ -59,6 +60,7 @@ def test_a_change_is_made_only_with_analyze(session: Session) -> None:
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(95,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "statement",
     ["SELECT * FROM t WHERE id = 7", "DELETE FROM t WHERE id = 7", "INSERT INTO t VALUES (7, 1)"],
@@ -69,17 +71,20 @@ def test_the_route_of_a_key_is_its_group(session: Session, statement: str) -> No
     assert (table, shard, holds, node) == (*expected[1:4], expected[6])
 
 
+@pytest.mark.slow
 def test_a_mistake_is_told_where_it_is(session: Session) -> None:
     with pytest.raises(ProgrammingError) as caught:
         session.execute("EXPLAIN SELECT nosuch FROM t")
     assert caught.value.position == 16
 
 
+@pytest.mark.slow
 def test_a_view_is_explained_by_what_it_reads(session: Session) -> None:
     session.execute("CREATE VIEW many AS SELECT v, count(*) AS n FROM t GROUP BY v")
     assert "  groups: east, west" in lines(session, "EXPLAIN SELECT sum(n) FROM many")
 
 
+@pytest.mark.slow
 def test_a_change_of_another_table_is_not_made_here(session: Session) -> None:
     session.execute("CREATE TABLE o (id BIGINT, v INT)")
     with pytest.raises(NotSupportedError):

@@ -20,6 +20,8 @@ from duckraft.engine.errors import (
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 
 def counts(groups: dict[str, Database]) -> list[int]:
     return [one.session().execute("SELECT count(*) FROM t").fetchall()[0][0] for one in groups.values()]
@@ -124,6 +126,8 @@ def test_one_group_that_refuses_undoes_all(session: Session, groups: dict[str, D
     assert counts(groups) == before
 
 
+@pytest.mark.quick_cases(1)
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "sql",
     [
@@ -219,6 +223,7 @@ def test_what_a_drop_has_missed_does_not_come_back(session: Session, groups: dic
     assert session.execute("SELECT * FROM u").fetchall() == []
 
 
+@pytest.mark.quick
 def test_a_change_without_begin_locks_what_it_reads_where_that_is_the_default(bank: Database) -> None:
     writer, session = bank.session(), bank.session()
     writer.execute("BEGIN")

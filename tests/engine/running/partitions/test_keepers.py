@@ -28,6 +28,7 @@ def lost(_name):
     raise OperationalError("the connection was lost", sqlstate="08006")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("patience_s", "left"), [(100, ["n1", "n2"]), (0, ["n1"])])
 def test_a_node_that_is_behind_is_waited_for_if_there_is_time(patience_s, left):
     keepers = Keepers({"n1": behind(0), "n2": behind(2), "n3": lost})

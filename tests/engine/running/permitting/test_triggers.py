@@ -47,6 +47,7 @@ def test_nobody_makes_one_that_does_what_they_may_not(users: tuple[Session, Sess
         assert refused(bob, sql) == "42501", sql
 
 
+@pytest.mark.slow
 def test_a_temporary_table_does_not_open_the_one_that_it_hides(users: tuple[Session, Session]) -> None:
     _, bob = users
     bob.execute("CREATE TEMP TABLE secret (word VARCHAR)")
@@ -56,6 +57,7 @@ def test_a_temporary_table_does_not_open_the_one_that_it_hides(users: tuple[Sess
     assert refused(bob, "WITH a AS (UPDATE mine SET word = secret.word FROM secret) SELECT 1") == "0A000"
 
 
+@pytest.mark.slow
 def test_a_body_reads_no_file_that_who_fires_it_may_not(
     users: tuple[Session, Session], tmp_path: Path
 ) -> None:
@@ -76,6 +78,7 @@ def test_a_right_that_its_owner_has_lost_is_not_lent_by_who_fires_it(users: tupl
     assert bob.execute("FROM mine, loot").fetchall() == [("a", "sesame")]
 
 
+@pytest.mark.slow
 def test_who_fires_one_needs_no_right_on_what_it_writes_and_cannot_make_it_theirs(
     users: tuple[Session, Session],
 ) -> None:

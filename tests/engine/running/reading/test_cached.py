@@ -30,6 +30,8 @@ from tests.engine.replication.in_process import Members
 from tests.engine.running.grouped.in_process import InProcess
 from tests.proxy.serving import serving
 
+pytestmark = pytest.mark.slow
+
 ON = "SET GLOBAL result_cache_size = '8MB'"
 TOTAL = "SELECT sum(v) FROM t"
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, v INTEGER)"
@@ -60,6 +62,7 @@ def filled(session: Session) -> Session:
     return session
 
 
+@pytest.mark.quick
 def test_it_is_off_until_it_has_a_size_and_a_session_can_do_without(session: Session) -> None:
     run(session, TABLE, FILL, TOTAL, TOTAL)
     assert session.database.gateway.result_cache is None
@@ -73,6 +76,7 @@ def test_it_is_off_until_it_has_a_size_and_a_session_can_do_without(session: Ses
     assert session.database.gateway.result_cache.used_bytes == 0
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("value", ["'10'", "'1.5GB'", "'-1MB'", "'much'", "''"])
 def test_what_is_no_size_is_refused(session: Session, value: str) -> None:
     with pytest.raises(Error, match="result_cache_size") as raised:
@@ -90,6 +94,7 @@ def test_an_answer_outlasts_changes_of_shards_that_it_did_not_need(filled: Sessi
         assert asked(filled, sql) == ([(value,)], False)
 
 
+@pytest.mark.quick
 def test_an_answer_by_a_unique_key_depends_on_every_shard(filled: Session) -> None:
     run(filled, "CREATE TABLE u (id INTEGER PRIMARY KEY, mail VARCHAR UNIQUE)")
     for number in range(6):
@@ -136,6 +141,7 @@ def test_whatever_changes_an_answer_is_seen(filled: Session, change: list[str]) 
     assert run(filled, *change, TOTAL) == run(filled, TOTAL) == [(32,)]
 
 
+@pytest.mark.quick
 def test_what_a_session_has_of_its_own_reaches_no_other(filled: Session) -> None:
     other = filled.database.session()
     run(other, "CREATE TEMP TABLE t AS SELECT 32 AS v")
@@ -156,6 +162,7 @@ def test_a_transaction_uses_it_until_it_has_written(filled: Session) -> None:
     assert run(filled, "ROLLBACK", TOTAL) == [(30,)]
 
 
+@pytest.mark.quick
 def test_repeatable_read_keeps_its_moment_and_tells_nobody_of_it(filled: Session) -> None:
     other = filled.database.session()
     run(other, "BEGIN ISOLATION LEVEL REPEATABLE READ", TOTAL)
@@ -182,6 +189,7 @@ def test_rights_are_checked_first(filled: Session) -> None:
         assert raised.value.sqlstate == "42501"
 
 
+@pytest.mark.quick
 def test_parameters_are_told_apart_by_type_and_value(filled: Session) -> None:
     sql = "SELECT DISTINCT typeof($1), CAST($1 AS VARCHAR) FROM t"
     noon = datetime(2026, 1, 1, 12)
@@ -217,6 +225,7 @@ def test_parameters_are_told_apart_by_type_and_value(filled: Session) -> None:
     assert [asked(filled, sql, [bytearray(b"1")])[1] for _ in range(2)] == [False, False]
 
 
+@pytest.mark.quick
 def test_a_parameter_that_a_variable_stands_for_is_not_kept(filled: Session) -> None:
     sql = "SELECT count(*) FROM t WHERE id < $High"
     for value in (3, 5):
@@ -262,6 +271,7 @@ def outcomes(connection: duckraft.Connection) -> dict[str, int]:
     return dict(connection.execute(sql).fetchall())
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("last", ["DATE '2026-01-01'", "TIMESTAMP 'infinity'", "[id]"])
 def test_a_program_gets_the_same_frames_and_tables(program: duckraft.Connection, last: str) -> None:
     sql = f"SELECT id, nullif(v, id), id / 4, id::DECIMAL(9, 2), 'x' || id, sum(v) OVER (), {last} FROM t ORDER BY 1"
@@ -293,6 +303,7 @@ def test_one_row_is_kept_and_frames_and_functions_of_the_program_are_not(
     assert outcomes(program)["hit"] == 1
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("wants", [None, always])
 def test_a_large_result_streams_and_is_not_kept(filled: Session, wants: Any) -> None:
     for _ in range(2):
@@ -320,6 +331,7 @@ def test_rows_that_are_read_after_a_commit_are_not_kept_as_new(filled: Session) 
     assert run(filled, sql) == [(29,)]
 
 
+@pytest.mark.quick
 def test_explain_and_the_figures_tell_of_it(filled: Session) -> None:
     def told(sql: str) -> str:
         return run(filled, f"EXPLAIN ANALYZE {sql}")[2][0].removeprefix("  result cache: ")

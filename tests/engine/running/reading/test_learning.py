@@ -13,6 +13,8 @@ from duckraft.engine.results.opening import always
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 FEW = "SELECT v % 7 AS g, sum(id) FROM t GROUP BY g"
 """DuckDB takes an expression to have as many values as its column."""
 JOIN = "SELECT t.id, u.id FROM t JOIN u ON t.v = u.v WHERE t.kind = 0 AND u.kind > 0"
@@ -52,6 +54,7 @@ def test_few_groups_are_made_on_the_shards_once_they_were_counted(
     assert session.context.execution.was_known
 
 
+@pytest.mark.quick
 def test_the_profile_of_a_slow_query_tells_its_groups(session: Session) -> None:
     fill(session)
     session.execute("SET slow_query_threshold = 0")

@@ -12,6 +12,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.planner.lookup import Lookup, find_lookup
 from duckraft.engine.running.reading.lookups import MOST, RUNNERS, Answered, Asked, Lookups, Row
 
+pytestmark = pytest.mark.slow
+
 QUERY = "SELECT balance, name FROM account WHERE id = $1"
 
 
@@ -94,6 +96,7 @@ def test_no_more_threads_are_asked_for_than_run_queries(database: Database, wait
     assert len(waiting.work) == 1
 
 
+@pytest.mark.quick
 def test_a_table_that_is_gone_is_told_as_unknown(database: Database, waiting: Waiting) -> None:
     lookup = lookup_of(database)
     waiting.ask(lookup, 1, 2)
@@ -102,6 +105,7 @@ def test_a_table_that_is_gone_is_told_as_unknown(database: Database, waiting: Wa
     assert waiting.answers() == {1: None, 2: None}
 
 
+@pytest.mark.quick
 def test_a_column_that_has_another_type_meanwhile_is_told_as_unknown(
     database: Database, waiting: Waiting
 ) -> None:
@@ -170,6 +174,7 @@ def test_rows_are_found_by_uuids(database: Database, waiting: Waiting) -> None:
     assert waiting.answers() == {0: [(0,)], 1: [(1,)], 2: [(2,)]}
 
 
+@pytest.mark.quick
 def test_a_fault_is_told_as_unknown_and_the_next_lookups_run(
     database: Database, waiting: Waiting, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -15,6 +15,8 @@ from duckraft.engine.running.reading import memory, queries
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows
 
+pytestmark = pytest.mark.slow
+
 _ROWS = 400_000
 _FUNNELS = "SELECT count(*) FROM system.main.duckdb_views() WHERE database_name = 'temp'"
 _SMALL = """
@@ -53,6 +55,8 @@ def _funnels(session: Session) -> int:
     return session.context.connections.gateway.execute(_FUNNELS).fetchall()[0][0]
 
 
+@pytest.mark.quick_cases(1)
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "query",
     [
@@ -87,6 +91,7 @@ def test_a_sort_spills_where_it_cannot_run_again(large: Database, tmp_path: Path
         assert _funnels(session) == 0
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "query",
     [
@@ -129,6 +134,7 @@ def test_nothing_is_pushed_into_the_scans_below_a_full_join(funnelled: Session, 
     assert rows(funnelled, query) == [(None,)] * 10 + [(0,)]
 
 
+@pytest.mark.quick
 def test_a_query_that_draws_from_a_sequence_does_not_run_again(
     funnelled: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -143,6 +149,7 @@ def test_a_query_that_draws_from_a_sequence_does_not_run_again(
         funnelled.execute("SELECT nextval('numbers') FROM shop.t")
 
 
+@pytest.mark.quick
 def test_a_temporary_table_outlasts_its_funnels(funnelled: Session) -> None:
     funnelled.execute("BEGIN")
     funnelled.execute("CREATE TEMP TABLE own AS FROM shop.t WHERE k < ? ORDER BY k", [10])

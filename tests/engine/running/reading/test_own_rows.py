@@ -186,6 +186,7 @@ def test_a_result_stays_readable_while_the_transaction_changes_what_it_reads(ses
     assert len(first + result.fetchall()) == 10_000
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_others_see_nothing_of_it(session: Session) -> None:
     with session.database.session() as other:
@@ -204,6 +205,7 @@ def test_an_error_has_the_position_of_the_users_text(session: Session) -> None:
     assert getattr(raised.value, "position", None) == 22
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_change_sees_no_half_of_what_others_commit_while_it_looks(
     session: Session, monkeypatch: pytest.MonkeyPatch

@@ -54,6 +54,7 @@ def gone(nodes: Members) -> bool:
     return not threads and not any(one.replica.marked.count for one in nodes.running.values())
 
 
+@pytest.mark.slow
 def test_every_node_reads_a_part(nodes: Members) -> None:
     expected = nodes.primary().run(GROUPS)
     for member in nodes.running.values():
@@ -65,6 +66,7 @@ def test_every_node_reads_a_part(nodes: Members) -> None:
     wait_for(lambda: gone(nodes))
 
 
+@pytest.mark.slow
 def test_joins_need_nothing_moved_between_nodes(helping: Helping, session: Session) -> None:
     query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k, moods WHERE t.g < 4"
     plan = session.plan(query)
@@ -86,6 +88,7 @@ def test_a_node_that_is_behind_plans_with_the_tables_that_a_query_would_see(
     assert fragment.shards == (0, 1, 2, 3)
 
 
+@pytest.mark.slow
 def test_parameters_and_settings_go_along(session: Session) -> None:
     session.execute("SET TimeZone = 'Asia/Tokyo'")
     query = (
@@ -131,6 +134,7 @@ def test_a_node_that_is_lost_between_its_rows_ends_the_query(helping: Helping, s
     )
 
 
+@pytest.mark.slow
 def test_all_parts_see_the_same_commits(nodes: Members, session: Session) -> None:
     """Rows are moved from shard to shard, in transactions, while they are counted."""
     primary, over = nodes.primary(), threading.Event()

@@ -13,6 +13,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def tables(session: Session) -> None:
@@ -94,6 +96,7 @@ def test_a_result_that_is_still_read_keeps_its_rows(session: Session) -> None:
     assert sorted(first + result.fetchall()) == [(number,) for number in range(1000)]
 
 
+@pytest.mark.quick
 def test_an_error_on_a_shard_is_the_error_of_the_statement(database: Database, session: Session) -> None:
     session.context.allowed_joins = frozenset({JoinStrategy.BROADCAST})
     error = error_of(session, "SELECT sum(CAST('x' || t.k AS INTEGER)) FROM t JOIN u ON u.k = t.k")
@@ -108,6 +111,7 @@ def test_a_statement_that_does_not_bind_has_the_message_of_its_own_text(session:
     assert (error.sqlstate, error.position) == ("42703", 8)
 
 
+@pytest.mark.quick
 def test_cancelling_ends_every_fragment(database: Database, session: Session) -> None:
     started = threading.Event()
     raised: list[BaseException] = []

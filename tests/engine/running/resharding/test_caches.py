@@ -12,6 +12,8 @@ from duckraft.engine.running.grouped.changes import inserting
 from duckraft.engine.running.grouped.queries import reading
 from tests.engine.running.resharding.support import RANGES, check_placed, filled, rows
 
+pytestmark = pytest.mark.slow
+
 
 def switched_before(monkeypatch, module, name, session, sql) -> None:
     """The next statement that calls a function has found its tables, and is overtaken there by a switch."""

@@ -12,6 +12,7 @@ from duckraft.engine.database import Database
 from tests.engine.running.resharding.support import RANGES, check_placed, files_with, filled, rows
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "statements",
     [

@@ -26,6 +26,8 @@ from tests.engine.running.resharding.support import (
     until,
 )
 
+pytestmark = pytest.mark.slow
+
 CHANGES = [
     "INSERT INTO t VALUES (2000, 1, 'new')",
     "INSERT INTO t SELECT i, 0, 'many' FROM range(3000, 3500) r(i)",
@@ -92,6 +94,8 @@ KEYS = [
 ]
 
 
+@pytest.mark.quick_cases(5)
+@pytest.mark.quick
 @pytest.mark.parametrize(("kind", "value"), KEYS)
 @pytest.mark.parametrize(("key", "listed_keys"), [("k", 9), ("k", 0), ("n, k", 9)])
 def test_the_rows_of_a_key_are_found_whatever_its_type(database, monkeypatch, kind, value, key, listed_keys):
@@ -185,6 +189,7 @@ def test_a_row_that_comes_where_the_plan_had_none_has_it_made_anew(database, mon
     check_placed(database)
 
 
+@pytest.mark.quick
 def test_a_row_without_a_place_ends_the_task(database, monkeypatch):
     session = filled(database)
     with held_before(monkeypatch, "take", 2) as reach:
@@ -286,6 +291,7 @@ def test_sessions_notice_nothing_over_groups(home):
     )
 
 
+@pytest.mark.quick
 def test_an_open_transaction_delays_the_switch_and_nobody_else(database, monkeypatch):
     monkeypatch.setattr(mover, "FENCE_S", 0.01)
     monkeypatch.setattr(mover.Mover, "_back_off", lambda _: None)
@@ -302,6 +308,7 @@ def test_an_open_transaction_delays_the_switch_and_nobody_else(database, monkeyp
     assert rows(session, "SELECT s FROM t WHERE id IN (1, 2) ORDER BY id") == [("late",), ("early",)]
 
 
+@pytest.mark.quick
 def test_a_snapshot_from_before_the_switch_is_refused_the_table(database):
     session = filled(database)
     filled(database, name="u")
@@ -313,6 +320,7 @@ def test_a_snapshot_from_before_the_switch_is_refused_the_table(database):
     assert refused(reader, "SELECT count(*) FROM t").sqlstate == "40001"
 
 
+@pytest.mark.quick
 def test_a_query_that_was_planned_before_the_switch_begins_anew(database, monkeypatch):
     session, plan = filled(database, f"SHARD BY {RANGES}"), queries.plan
 
@@ -361,6 +369,7 @@ def test_a_table_that_is_dropped_leaves_no_shadow(database, monkeypatch):
     assert files_with(database) == set()
 
 
+@pytest.mark.quick
 def test_another_table_of_that_name_is_left_alone(database, monkeypatch):
     session = filled(database)
     with held_before(monkeypatch, "fill", 2) as reach:
@@ -382,6 +391,7 @@ def test_a_table_that_comes_to_refer_to_it_ends_the_task(database, monkeypatch):
     assert database.sharding.table("t").colocated_with == ("child",)
 
 
+@pytest.mark.quick
 def test_a_definition_gives_the_old_side_up(database):
     session = filled(database)
     session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
@@ -428,6 +438,7 @@ def test_a_statement_that_is_stopped_leaves_its_task_at_work(database, monkeypat
     assert database.sharding.table("t").shards == 3
 
 
+@pytest.mark.quick
 def test_a_task_that_is_paused_goes_on_where_it_was_when_the_database_is_opened_again(tmp_path, monkeypatch):
     monkeypatch.setattr(mover, "_SAVE_S", 0)
     with Database.open(tmp_path) as database:
@@ -476,6 +487,7 @@ def test_only_errors_that_do_not_pass_count_against_a_task(database, monkeypatch
     assert state(session) == expected
 
 
+@pytest.mark.quick
 def test_nobody_writes_while_nobody_knows_whether_it_is_decided(database, monkeypatch):
     session, decide, closed = filled(database), switching.decide, []
 

@@ -10,6 +10,8 @@ from duckraft.engine.running.resharding.site import requests
 from duckraft.engine.running.resharding.sites import Sites
 from tests.engine.running.resharding.support import RANGES, check_placed, filled, held_before, rows
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def asked(monkeypatch) -> list[tuple[str, str]]:

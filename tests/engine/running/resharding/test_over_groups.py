@@ -44,6 +44,7 @@ def check_nothing_left(home, groups) -> None:
         assert not database.catalog.resharding.shadows
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), list(itertools.permutations(LAYOUTS, 2)))
 def test_any_layout_becomes_any_other(home, groups, monkeypatch, before, after):
     session = home.session()
@@ -62,6 +63,7 @@ def test_any_layout_becomes_any_other(home, groups, monkeypatch, before, after):
     assert len(rows(session)) == 1001
 
 
+@pytest.mark.slow
 def test_all_that_is_defined_goes_to_groups_and_comes_back(home):
     session = home.session()
     for sql in (
@@ -102,6 +104,7 @@ def test_a_sequence_stays_with_its_owner(home):
     assert rows(session, "FROM duckdb_sequences()") == []
 
 
+@pytest.mark.slow
 def test_a_group_more_gets_its_share_and_no_other_row_moves(home, groups):
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
     files = groups["east"].catalog.table("main", "t").placements
@@ -120,6 +123,7 @@ def test_more_shards_are_made_inside_of_the_groups(home, groups):
     check_placed(home)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "expected"),
     [
@@ -143,6 +147,7 @@ def test_ranges_change_with_the_tables_that_are_co_located(home, groups, sql, ex
     check_nothing_left(home, groups)
 
 
+@pytest.mark.slow
 def test_a_reference_table_is_copied_only_to_who_lacks_it(home, groups):
     session = filled(home, "REFERENCE ON GROUPS (east, west)")
     assert rows(session, "ALTER TABLE t ON GROUPS (west, north)")[0][3] == 1000
@@ -187,6 +192,7 @@ def test_a_write_at_a_fence_goes_where_its_row_is_afterwards(home, monkeypatch):
     assert (rows(session, "SELECT s FROM t WHERE id = 1"), held(session)) == ([("new",)], [("west", 1000)])
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("is_done", [False, True])
 @pytest.mark.parametrize(
     "request_name", ["make", "keep", "claim", "add", "take", "write", "fence", "swap", "drop"]
@@ -221,6 +227,7 @@ def test_a_request_or_its_answer_is_lost(home, groups, monkeypatch, request_name
     check_nothing_left(home, groups)
 
 
+@pytest.mark.slow
 def test_cancel_lifts_the_fences(home, groups, monkeypatch):
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
     ask = Sites.ask
@@ -245,6 +252,7 @@ def test_cancel_lifts_the_fences(home, groups, monkeypatch):
     check_nothing_left(home, groups)
 
 
+@pytest.mark.slow
 def test_a_replica_that_has_another_layout_refuses(home, groups):
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east)")
     session.execute("SPLIT SHARD 0 OF t TO GROUP west")

@@ -17,6 +17,7 @@ from tests.engine.running.resharding.support import (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "before", ["SHARD BY HASH (id) SHARDS 3", "SHARD BY HASH (id) ON GROUPS (east, west)"]
 )
@@ -44,10 +45,12 @@ def test_changes_go_on_and_the_table_is_what_the_query_would_make(home, monkeypa
     check_placed(home)
 
 
+@pytest.mark.slow
 def test_it_tells_its_rows(database):
     assert filled(database).execute("CREATE OR REPLACE TABLE t REFERENCE AS FROM t").tag == "SELECT 1000"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("query", ["FROM t WHERE v = 1", "SELECT id FROM t", "FROM u", "FROM t LIMIT 3"])
 def test_another_query_is_no_task(database, query):
     session = filled(database)
@@ -79,6 +82,7 @@ def test_one_that_a_transaction_holds_up_ends_by_lock_timeout(database):
     assert session.execute(sql).tag == "SELECT 1000"
 
 
+@pytest.mark.slow
 def test_it_waits_for_no_task_of_another_table(database, monkeypatch):
     session = filled(database)
     filled(database, name="u")

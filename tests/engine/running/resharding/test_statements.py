@@ -37,6 +37,7 @@ def holds(session) -> list[tuple]:
     return rows(session, "SELECT holds, rows FROM duckraft.shards WHERE table_name = 't' ORDER BY shard")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), list(itertools.permutations(LAYOUTS, 2)))
 def test_any_strategy_becomes_any_other(database, before, after):
     session = database.session()
@@ -53,6 +54,7 @@ def test_any_strategy_becomes_any_other(database, before, after):
     assert files_with(database) == set(database.catalog.table("main", "t").placements)
 
 
+@pytest.mark.slow
 def test_texts_and_blobs_inside_of_other_values_move_too(database):
     session = database.session()
     values = "[range::VARCHAR] AS l, {'b': 'x'::BLOB} AS s, range::JSON AS j, '01'::BIT AS b, 1.5 AS d"
@@ -64,6 +66,7 @@ def test_texts_and_blobs_inside_of_other_values_move_too(database):
     assert session.execute("FROM t ORDER BY k").fetchall() == before
 
 
+@pytest.mark.slow
 def test_all_that_is_defined_stays(database):
     session = database.session()
     for sql in (
@@ -102,6 +105,7 @@ def test_all_that_is_defined_stays(database):
     assert refused(session, 'INSERT INTO "my s"."T t" (id, s) VALUES (9, \'d\')').sqlstate == "23514"
 
 
+@pytest.mark.slow
 def test_tables_with_foreign_keys_go_together(database, monkeypatch):
     session = filled(database)
     create_as_before(
@@ -124,6 +128,7 @@ def test_tables_with_foreign_keys_go_together(database, monkeypatch):
     assert refused(session, "INSERT INTO child VALUES (7, 0)").sqlstate == "23503"
 
 
+@pytest.mark.slow
 def test_co_located_tables_go_along_by_cascade_or_follow_later(database):
     session = filled(database)
     filled(database, name="u")
@@ -164,6 +169,7 @@ def test_a_reference_table_is_not_hidden_by_its_shadow(database, monkeypatch):
     assert database.sharding.table("t").colocated_with == ("u",)
 
 
+@pytest.mark.slow
 def test_consistent_hash_copies_only_the_rows_that_move(database):
     session = filled(database, "SHARD BY CONSISTENT HASH (id) SHARDS 4")
     expected = rows(session)
@@ -175,6 +181,7 @@ def test_consistent_hash_copies_only_the_rows_that_move(database):
     check_placed(database)
 
 
+@pytest.mark.slow
 def test_shards_that_would_take_long_to_trim_are_written_anew(database, monkeypatch):
     monkeypatch.setattr(planning, "TRIM_S", 0)
     session = filled(database, f"SHARD BY {RANGES}")
@@ -183,6 +190,7 @@ def test_shards_that_would_take_long_to_trim_are_written_anew(database, monkeypa
     assert files_with(database) == {0, 2, 3, 4}
 
 
+@pytest.mark.quick_cases(4)
 @pytest.mark.parametrize(
     ("clause", "sql", "expected"),
     [
@@ -207,6 +215,7 @@ def test_parts_change(database, clause, sql, expected):
     check_placed(database)
 
 
+@pytest.mark.slow
 def test_a_bound_beyond_all_rows_copies_none(database):
     session = filled(database, f"SHARD BY {RANGES}")
     assert rows(session, "ALTER TABLE t ADD BOUND (5000)")[0][3] == 0
@@ -224,6 +233,7 @@ def test_check_tells_and_changes_nothing(database):
     assert database.catalog is before
 
 
+@pytest.mark.quick_cases(9)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
@@ -278,6 +288,7 @@ def test_foreign_keys_that_cannot_go_along_are_named(session, defined):
     assert "foreign key" in refused(session, "ALTER TABLE t SHARD BY HASH (id) SHARDS 7").message
 
 
+@pytest.mark.slow
 def test_keys_over_shards_go_along_as_they_are_at_the_switch(database, monkeypatch):
     session = filled(database)
     session.execute("CREATE TABLE child (id BIGINT PRIMARY KEY, t BIGINT REFERENCES t ON DELETE CASCADE)")
@@ -338,6 +349,7 @@ def test_owners_change_their_tables_and_operators_all(database):
     assert state(session, 2) == "reversed"
 
 
+@pytest.mark.slow
 def test_groups_that_differ_in_their_shards_say_that_they_keep_no_old_side(home, groups):
     groups["west"].close()
     groups["west"] = Database.open(None, shards=3)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
+import pytest
+
 from duckraft.proxy.node.groups.child import Child
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
 
@@ -45,6 +47,7 @@ def test_it_hears_what_it_is_and_where_the_others_are(tmp_path: Path) -> None:
     assert started.child.exit_code() == 7
 
 
+@pytest.mark.slow
 def test_it_ends_with_its_parent(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
     assert started.has_heard("g/n1 n1.1 a:1")

@@ -81,6 +81,7 @@ def ask(groups: NodeGroups, sql: str) -> list[Row]:
         time.sleep(0.02)
 
 
+@pytest.mark.slow
 def test_a_group_has_a_database_that_outlives_its_process_and_its_node(home: Home) -> None:
     groups = home.groups()
     try:
@@ -135,6 +136,7 @@ def test_a_group_without_a_primary_is_named_and_not_waited_for_again(
         groups.close()
 
 
+@pytest.mark.slow
 def test_a_node_that_has_stopped_is_nobody_s_guest(home: Home) -> None:
     groups = home.groups()
     groups.close()

@@ -8,6 +8,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy.node.groups.warming import warm_up
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("allows_files", [True, False])
 def test_the_database_of_the_group_stays_as_it_is(*, allows_files: bool) -> None:
     with Database.open(None, shards=2) as database, database.session() as session:

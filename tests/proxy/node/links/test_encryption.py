@@ -46,6 +46,7 @@ def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
     uvloop.run(asyncio.wait_for(cancel_and_close(), PATIENCE_S))
 
 
+@pytest.mark.slow
 def test_a_connection_whose_end_nobody_tells_keeps_no_node_from_stopping(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     encryption = Encryption(NodeTls(certificate, key, authority=certificate))

@@ -39,6 +39,7 @@ def read(data: bytes, cuts: list[int], limit: int = 1 << 20) -> list[tuple[int, 
     return messages
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.sampled_from([0, 1, 100, 70_000, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES]), max_size=5),
     st.lists(st.integers(0, 1 << 21), max_size=5),

@@ -65,6 +65,7 @@ def error_of(node: Links, number: int) -> str:
 # Messages.
 
 
+@pytest.mark.slow
 def test_messages_of_any_length_arrive_with_their_sender(credentials: Credentials) -> None:
     with linked(3, credentials) as nodes:
         inbox = inbox_of(nodes[2], 7)
@@ -76,6 +77,7 @@ def test_messages_of_any_length_arrive_with_their_sender(credentials: Credential
         assert sorted(arrived) == sorted((sender, payload) for sender in (1, 2) for payload in payloads)
 
 
+@pytest.mark.slow
 def test_a_short_message_does_not_wait_behind_long_ones() -> None:
     with linked(waiting_bytes_max=1 << 30) as nodes:
         inbox = inbox_of(nodes[1], 1)
@@ -87,6 +89,7 @@ def test_a_short_message_does_not_wait_behind_long_ones() -> None:
         assert arrived.index(5) < 5
 
 
+@pytest.mark.slow
 def test_messages_in_order_do_not_overtake_long_ones() -> None:
     with linked(waiting_bytes_max=1 << 30) as nodes:
         inbox = inbox_of(nodes[1], 1)
@@ -182,6 +185,7 @@ def test_a_node_that_was_forgotten_gets_nothing_and_its_name_is_free() -> None:
             nodes[0].ask(2, "anything", b"", PATIENCE_S)
 
 
+@pytest.mark.slow
 def test_pings_tell_that_a_node_is_there(credentials: Credentials) -> None:
     with linked(2, credentials) as nodes:
         until(lambda: nodes[0].last_heard_s(2) is not None, "a sign of life")
@@ -190,6 +194,7 @@ def test_pings_tell_that_a_node_is_there(credentials: Credentials) -> None:
         until(lambda: (nodes[0].last_heard_s(2) or 0) > first, "another sign of life")
 
 
+@pytest.mark.slow
 def test_a_node_that_speaks_is_not_pinged(monkeypatch: pytest.MonkeyPatch) -> None:
     pinged: list[int] = []
     monkeypatch.setattr(Link, "ping", lambda link: pinged.append(link.number))
@@ -317,6 +322,7 @@ def test_a_node_that_is_not_there_is_told_as_retryable() -> None:
     assert (raised.value.sqlstate, raised.value.retryable) == ("08001", True)
 
 
+@pytest.mark.slow
 def test_who_is_busy_but_there_is_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node encrypts slowly while it has much to do. To ask it again and again would only add to that."""
     greet = Connector.accept
@@ -345,6 +351,7 @@ def test_who_asks_for_much_does_not_wait_as_long_for_a_machine_that_is_gone(
         assert time.monotonic() - began_s < PATIENCE_S
 
 
+@pytest.mark.slow
 def test_another_protocol_has_a_socket_of_its_own(credentials: Credentials) -> None:
     with linked(2, credentials) as nodes:
         nodes[1].serve_sockets("echo", echo)

@@ -19,6 +19,7 @@ def call(address: Address) -> socket.socket:
     return socket.create_connection((address.host, address.port), PATIENCE_S)
 
 
+@pytest.mark.slow
 def test_those_who_say_nothing_keep_no_node_out() -> None:
     with (
         ExitStack() as strangers,

@@ -45,6 +45,7 @@ async def outcome(data: bytes, *, hangs_up: bool = True) -> tuple[list[tuple[int
     return arrived, reason
 
 
+@pytest.mark.slow
 def test_whatever_comes_is_a_message_or_the_end(runner: asyncio.Runner) -> None:
     proved = replace(NODES, conversation=messages)
     reasons = set()

@@ -55,6 +55,7 @@ def postgresql() -> Iterator[Any]:
         yield connection
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "values"), _VALUES.items(), ids=list(_VALUES))
 def test_every_type_comes_and_goes_as_postgresql_has_it(
     client: Client, postgresql: Any, kind: str, values: list[str]

@@ -18,6 +18,7 @@ def _table(client: Client) -> None:
 _ROWS = "(SELECT * FROM t ORDER BY a)"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "data"),
     [
@@ -94,11 +95,13 @@ def test_values_of_every_type_come_back(client: Client, options: str) -> None:
     assert set(written[1][1:]) == {None}
 
 
+@pytest.mark.slow
 def test_every_row_is_a_message_of_its_own(client: Client) -> None:
     written = client.copy_messages("COPY (SELECT i FROM range(20000) t(i)) TO STDOUT (HEADER)")
     assert written == [b"i\n", *(b"%d\n" % number for number in range(20_000))]
 
 
+@pytest.mark.slow
 def test_the_signature_of_the_binary_format_is_in_the_first_message(client: Client) -> None:
     row = b"\0\x01\0\0\0\x04\0\0\0"
     written = client.copy_messages("COPY (SELECT i::INTEGER FROM range(2) t(i)) TO STDOUT BINARY")

@@ -25,6 +25,7 @@ def _table(client: Client) -> None:
     client.run("CREATE TABLE t (a INTEGER, b VARCHAR, c DOUBLE DEFAULT 7.5) SHARD BY HASH (a) SHARDS 3")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("piece", [1, 7, 1 << 16])
 def test_the_text_format_has_tabs_and_escapes(client: Client, piece: int) -> None:
     data = b"1\tx\t2.5\n2\t\\N\t\\N\n3\ta\\tb\\\\c\\nd\t1\n4\t\\303\\251\\x41\t0\n"
@@ -37,6 +38,7 @@ def test_the_text_format_has_tabs_and_escapes(client: Client, piece: int) -> Non
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("piece", [1, 7, 1 << 16])
 @pytest.mark.parametrize("newline", [b"\n", b"\r\n"])
 def test_csv_has_quotes_and_an_empty_field_without_them_is_null(
@@ -86,6 +88,7 @@ def test_options_of_today_and_of_before(
     assert client.rows("SELECT a, b FROM t ORDER BY a") == rows
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("piece", [1, 1 << 16])
 def test_what_is_no_text_makes_no_difference(client: Client, piece: int) -> None:
     data = b"\xef\xbb\xbf1,x\r\n2,y\r\n\x1a"
@@ -226,6 +229,7 @@ def test_values_of_every_kind(client: Client) -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "text"),
     [
@@ -242,6 +246,7 @@ def test_a_text_that_is_no_value_of_its_type_is_named(client: Client, kind: str,
     assert (error.sqlstate, "COPY k, line 2, column v" in error.message) == ("22P02", True), error.message
 
 
+@pytest.mark.slow
 def test_a_copy_in_a_transaction_is_part_of_it(client: Client) -> None:
     client.run("BEGIN")
     client.run("INSERT INTO t VALUES (9, 'before', 0)")
@@ -255,6 +260,7 @@ def test_a_copy_in_a_transaction_is_part_of_it(client: Client) -> None:
     client.run("ROLLBACK")
 
 
+@pytest.mark.slow
 def test_who_had_a_temporary_table_copies_in_a_transaction(database: Database) -> None:
     with database.session(Sender("somebody", "postgres")) as session:
         client = Client(ClientState(database, lambda: session))

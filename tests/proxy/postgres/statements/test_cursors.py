@@ -28,6 +28,7 @@ def test_fetch_absolute_counts_from_the_first_row(client: Client) -> None:
     assert client.rows("FETCH ABSOLUTE 8 FROM c") == [(7,)]
 
 
+@pytest.mark.slow
 def test_a_cursor_keeps_its_rows_while_other_statements_run(client: Client) -> None:
     client.run("CREATE TABLE t (a INTEGER)")
     client.run("INSERT INTO t FROM range(10_000)")

@@ -9,6 +9,7 @@ from .client import Client
 _TYPE = "CREATE TYPE mood AS ENUM ('sad', 'it''s ok')"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "sql",
     [
@@ -25,6 +26,7 @@ def test_what_is_there_already_is_passed_over(client: Client, sql: str) -> None:
     assert client.value("SELECT 'sad'::mood") == "sad"
 
 
+@pytest.mark.slow
 def test_statements_that_only_postgresql_has_run_in_it(client: Client) -> None:
     client.run("DO $$ BEGIN CREATE TABLE a (id SERIAL, b JSONB); INSERT INTO a (b) VALUES ('1'); END $$")
     assert client.rows("SELECT id, b FROM a") == [(1, "1")]

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from .client import Client
 
 
+@pytest.mark.slow
 def test_one_that_is_built_in(client: Client) -> None:
     assert client.tag('CREATE EXTENSION IF NOT EXISTS "uuid-ossp" WITH SCHEMA public') == "CREATE EXTENSION"
     client.run("CREATE TABLE a (id UUID PRIMARY KEY DEFAULT uuid_generate_v4())")

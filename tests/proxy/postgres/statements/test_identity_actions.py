@@ -20,6 +20,7 @@ def table(client: Client) -> None:
     client.run(_TABLE)
 
 
+@pytest.mark.slow
 def test_the_catalog_tells_them_under_any_name(client: Client) -> None:
     client.run("ALTER TABLE a RENAME TO b")
     assert client.rows(
@@ -48,6 +49,7 @@ def test_a_sequence_goes_with_its_identity_or_its_column(client: Client) -> None
     assert client.rows(_SEQUENCES) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("action", "sqlstate"),
     [
@@ -63,6 +65,7 @@ def test_what_is_refused_changes_nothing(client: Client, action: str, sqlstate: 
     assert client.error("INSERT INTO a (id) VALUES (1)").sqlstate == "428C9"
 
 
+@pytest.mark.slow
 def test_it_is_one_when_the_database_is_opened_again(tmp_path: Path) -> None:
     for sql in (_TABLE, "ALTER TABLE a RENAME id TO number"):
         with Database.open(tmp_path) as database, database.session() as session:

@@ -12,6 +12,8 @@ from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.proxy.serving import Serving, serving
 
+pytestmark = pytest.mark.slow
+
 Client = psycopg.Connection[Any]
 
 
@@ -39,6 +41,7 @@ def value(client: Client, sql: Any, parameters: Any = None) -> Any:
     return found
 
 
+@pytest.mark.quick
 def test_a_prepared_statement_goes_by_the_path_of_its_moment(server: Serving) -> None:
     with connect(server) as client:
         for path, owner in (
@@ -64,6 +67,7 @@ def test_a_prepared_statement_whose_table_is_now_of_other_types_is_refused_once(
         assert value(client, query, ["yes"]) == "text"
 
 
+@pytest.mark.quick
 def test_public_is_searched_only_where_it_is_named(server: Serving) -> None:
     with connect(server, "-c search_path=a") as client:
         with pytest.raises(psycopg.errors.UndefinedTable):

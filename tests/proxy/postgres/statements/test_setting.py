@@ -103,6 +103,7 @@ def test_what_is_set_locally_ends_with_the_transaction(client: Client) -> None:
     assert client.value("SELECT current_setting('TimeZone')") != "Asia/Tokyo"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("statement", "undo"),
     [

@@ -97,6 +97,7 @@ def test_arrow_writes_numbers_as_they_are_written_one_by_one(values: list[float 
         assert encoder.batch(batch) == encoder.rows(list(zip(values, narrow, strict=True)))
 
 
+@pytest.mark.slow
 @given(
     some.decimals(allow_nan=False, allow_infinity=False, places=None).filter(
         lambda one: abs(one.adjusted()) < 500
@@ -124,6 +125,7 @@ def _rectangular(item: Any) -> Any:
     return one.map(lambda value: (1, value)) | two.map(lambda value: (2, value))
 
 
+@pytest.mark.slow
 @given(
     _rectangular(
         some.none() | some.binary(max_size=6) | some.sampled_from([b"NULL", b" ", b'"', b"\\", b"{}", b","])

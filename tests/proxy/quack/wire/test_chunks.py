@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -62,6 +63,7 @@ KINDS = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(
     KINDS.flatmap(lambda kind: st.lists(kind[1], min_size=1, max_size=5)),
     st.sampled_from(wire.VERSIONS),
@@ -79,6 +81,7 @@ def test_any_body_gives_a_message_or_our_error(body: bytes, version: int, kind: 
     check_message(bytes([1, 0, kind, 3, 0, 0, 255, 255]) + body, version)
 
 
+@pytest.mark.slow
 def test_spoiled_messages_give_valid_arrow_or_our_error() -> None:
     outcomes = [check_message(*spoiled_message(Random(number))) for number in range(5000)]
     assert 200 < sum(outcome is not None for outcome in outcomes) < 4500

@@ -24,6 +24,7 @@ from tests.proxy.quack.wire.vectors import (
 from tests.proxy.quack.wire.ways import MANY_ROWS, ODD_VALUES, arrived, expected, read
 
 
+@pytest.mark.slow
 def test_each_captured_column_of_all_types_has_its_values() -> None:
     for version, item in COLUMNS:
         query = f'SELECT "{item["column"]}" FROM test_all_types()'
@@ -36,6 +37,7 @@ def test_what_duckdb_has_written_is_read(tmp_path: Path) -> None:
     assert arrived(Log(tmp_path, query).chunks) == expected(query)
 
 
+@pytest.mark.slow
 def test_many_rows_that_duckdb_has_written_are_read(tmp_path: Path) -> None:
     assert arrived(Log(tmp_path, MANY_ROWS).chunks) == expected(MANY_ROWS)
 

@@ -37,6 +37,7 @@ def make_table(session: Session, query: str) -> wire.ReadChunk:
     return chunk
 
 
+@pytest.mark.slow
 def test_rows_of_every_type_go_into_shards_and_come_back(session: Session) -> None:
     chunk = make_table(session, EVERYTHING)
     values = wire.select_list(chunk.types, chunk.batch.schema.names)
@@ -47,12 +48,14 @@ def test_rows_of_every_type_go_into_shards_and_come_back(session: Session) -> No
         assert answer(session, "FROM t WHERE v0 = 2") == expected(EVERYTHING)[1:2]
 
 
+@pytest.mark.slow
 def test_what_a_change_returns_is_exact(session: Session) -> None:
     make_table(session, EVERYTHING)
     assert answer(session, f"INSERT INTO t {EVERYTHING} RETURNING *") == expected(EVERYTHING)
     assert answer(session, "DELETE FROM t WHERE v0 = 1 RETURNING *") == expected(EVERYTHING)[:1]
 
 
+@pytest.mark.slow
 def test_what_groups_give_and_return_is_exact() -> None:
     span, tagged = "INTERVAL '1 month'", "union_value(b := NULL::DATE)::UNION(a INTEGER, b DATE)"
     rows = f"SELECT range AS k, {span} AS span, {tagged} AS u FROM range(6)"

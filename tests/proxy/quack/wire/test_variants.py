@@ -86,6 +86,7 @@ def variant(children: list[int], nodes: list[tuple[int, int]], data: bytes) -> b
     return chunk("VARIANT", 1, members(*parts))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("data", "said"),
     [

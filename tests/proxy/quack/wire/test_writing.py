@@ -20,6 +20,7 @@ def test_each_column_of_all_types_is_as_captured_byte_for_byte() -> None:
         assert sent(query, version) == [column_chunk(item)], (version, item["column"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", wire.VERSIONS)
 def test_duckdb_reads_all_types(version: int, tmp_path: Path) -> None:
     unknown = " EXCLUDE (timestamp_tz_ns, tuple, empty_struct)" if version == 1 else ""
@@ -28,6 +29,7 @@ def test_duckdb_reads_all_types(version: int, tmp_path: Path) -> None:
     assert Log(tmp_path, query).replayed(sent(query, version), printed("FROM logged.t")) == expected(query)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", wire.VERSIONS)
 def test_duckdb_reads_chunks_that_were_cut_out_of_slices(version: int, tmp_path: Path) -> None:
     chunks = sent(MANY_ROWS, version, batch_rows=2051)
@@ -45,6 +47,7 @@ def test_duckdb_reads_constant_nulls(tmp_path: Path) -> None:
     assert [len(wire.null_chunks(wire.logical_type("VARCHAR"), count)) for count in (0, 2048)] == [0, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [255, 256, 65_535, 65_536])
 def test_the_index_of_an_enum_is_as_wide_as_duckdb_has_it(count: int, tmp_path: Path) -> None:
     made = f"CREATE TYPE wide AS ENUM (SELECT range::VARCHAR FROM range({count}))"

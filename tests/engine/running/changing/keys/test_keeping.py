@@ -122,6 +122,7 @@ def play(session: Session, seed: int, steps: int) -> None:
             ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_changes_do_what_they_do_in_sqlite(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -9,6 +9,7 @@ from duckraft.engine.session import Session
 from tests.engine.running.defining.transactional.migration import run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("statements", "copied"),
     [

@@ -26,6 +26,7 @@ def alone(count: int) -> dict[str, object]:
         return seen(session)
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_rollback_undoes_each_kind_of_change(database: Database, session: Session) -> None:
     before = seen(session)
@@ -74,6 +75,7 @@ def test_rollback_undoes_each_kind_of_change(database: Database, session: Sessio
     assert error_of(session, "INSERT INTO things VALUES (2, 'z')").sqlstate == "23503"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("level", LEVELS)
 def test_a_transaction_sees_what_it_does_and_ends_as_a_whole(
@@ -86,6 +88,7 @@ def test_a_transaction_sees_what_it_does_and_ends_as_a_whole(
         assert (seen(session), left_over(database)) == (alone(count), [])
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("level", LEVELS)
 def test_it_goes_back_to_savepoints_and_on_from_there(
@@ -101,6 +104,7 @@ def test_it_goes_back_to_savepoints_and_on_from_there(
     assert (seen(session), left_over(database)) == (alone(6), [])
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_migration_that_fails_leaves_nothing(database: Database, session: Session) -> None:
     run(session, "BEGIN", *CHANGES[:7])
@@ -110,6 +114,7 @@ def test_a_migration_that_fails_leaves_nothing(database: Database, session: Sess
     assert session.execute("COMMIT").tag == "ROLLBACK"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_behind_a_savepoint_it_goes_on_when_a_definition_has_failed(session: Session) -> None:
     run(session, "BEGIN", *CHANGES[:3], "SAVEPOINT s")
@@ -118,6 +123,7 @@ def test_behind_a_savepoint_it_goes_on_when_a_definition_has_failed(session: Ses
     assert seen(session) == alone(3)
 
 
+@pytest.mark.slow
 def test_rows_too_many_for_memory_come_back_with_their_savepoint(tmp_path: Path) -> None:
     with Database.open(tmp_path, shards=2) as database:
         session = database.session()
@@ -137,6 +143,7 @@ def test_rows_too_many_for_memory_come_back_with_their_savepoint(tmp_path: Path)
         assert rows(database.session(), "SELECT count(*) FROM t") == [(79999,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_sequences_give_no_value_twice(session: Session) -> None:
     run(session, "BEGIN", "ALTER SEQUENCE numbers OWNED BY notes", "SELECT nextval('numbers')", "ROLLBACK")
@@ -157,6 +164,7 @@ def test_sequences_give_no_value_twice(session: Session) -> None:
     assert rows(session, "INSERT INTO people (name) VALUES ('x') RETURNING id") == [(25,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_owners_and_grants_come_back_and_roles_stay(database: Database, session: Session) -> None:
     run(session, "CREATE ROLE ada", "CREATE ROLE bob", "GRANT SELECT ON notes TO ada, bob")
@@ -185,6 +193,7 @@ def test_deferred_keys_wait_beyond_definitions_that_leave_them(session: Session,
     assert rows(session, "SELECT count(*) FROM late JOIN shop.items ON id = item") == [(count,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_export_has_what_the_transaction_sees(session: Session, tmp_path: Path) -> None:
     run(session, "BEGIN", *CHANGES[:2], f"EXPORT DATABASE '{tmp_path}/out'", "ROLLBACK")
@@ -202,6 +211,7 @@ def test_what_cannot_be_undone_is_refused(session: Session) -> None:
     assert (error.sqlstate, "twice" in error.detail) == ("25001", True)
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("level", LEVELS[::2])
 def test_what_it_has_made_beside_the_database_goes_with_it(session: Session, level: str) -> None:

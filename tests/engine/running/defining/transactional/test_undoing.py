@@ -21,6 +21,8 @@ from tests.engine.running.defining.transactional import migration
 from tests.engine.running.defining.transactional.migration import CHANGES, DEADLY, SETUP, left_over, run, seen
 from tests.engine.running.support import until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict, dict]:

@@ -13,6 +13,8 @@ from duckraft.engine.running.grouped.connections.sessions import sessions_of
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.both import opened
 
+pytestmark = pytest.mark.slow
+
 LEFT = "SELECT count(*) FROM duckdb_tables() WHERE temporary"
 
 

@@ -10,6 +10,8 @@ import pytest
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.both import opened
 
+pytestmark = pytest.mark.slow
+
 ALL = "SELECT * FROM t ORDER BY ALL"
 
 

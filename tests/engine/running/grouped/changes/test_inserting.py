@@ -13,6 +13,8 @@ from duckraft.engine.errors import DataError, Error, IntegrityError, NoShardErro
 from duckraft.engine.many_rows import run_many
 from duckraft.engine.session import Session
 
+pytestmark = pytest.mark.slow
+
 ALL = "SELECT * FROM t ORDER BY ALL"
 
 

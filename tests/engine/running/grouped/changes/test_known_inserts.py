@@ -12,6 +12,8 @@ from duckraft.engine.running.grouped.changes.known_inserts import KnownInserts
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 ROWS = range(50)
 
 

@@ -26,6 +26,7 @@ def other(home: Database, session: Session) -> Iterator[Session]:
         yield other
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(
     ("sql", "count"),
     [
@@ -52,6 +53,7 @@ def test_what_cannot_be_locked_is_refused(session: Session) -> None:
         session.execute("SELECT id FROM t FOR UPDATE SKIP LOCKED")
 
 
+@pytest.mark.slow
 def test_savepoints_go_back_in_all_groups(session: Session) -> None:
     count = "SELECT count(*) FROM t"
     session.execute("BEGIN")

@@ -12,6 +12,7 @@ SOURCE = "(SELECT i AS id, i % 7 AS v, 'new' AS s FROM range(990, 1010) r(i)) AS
 UPSERT = "WHEN MATCHED THEN UPDATE SET v = n.v WHEN NOT MATCHED THEN INSERT"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "sql",
     [
@@ -32,6 +33,7 @@ def test_rows_meet_their_partners(session: Session, plain: duckdb.DuckDBPyConnec
     assert session.execute(query).fetchall() == plain.execute(query).fetchall()
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(
     "sql",
     [

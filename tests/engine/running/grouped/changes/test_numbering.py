@@ -9,6 +9,8 @@ import pytest
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.grouped.both import Both, opened
 
+pytestmark = pytest.mark.slow
+
 COLUMNS = "(id BIGINT PRIMARY KEY DEFAULT nextval('s'), v INTEGER DEFAULT 7, tag VARCHAR DEFAULT 'no' || nextval('r'))"
 
 

@@ -18,6 +18,7 @@ def both() -> Iterator[Both]:
         yield both
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sharding", ["HASH (id)", "RANGE (id) ((10), MAXVALUE)"])
 def test_rows_are_found_by_their_new_keys(both: Both, sharding: str) -> None:
     both.create("t", COLUMNS, f"SHARD BY {sharding} ON GROUPS (east, west)")

@@ -9,6 +9,8 @@ from duckraft.engine.running.grouped.definitions import altering
 from tests.engine.running.grouped.in_process import InProcess
 from tests.engine.two_nodes import two_nodes
 
+pytestmark = pytest.mark.slow
+
 CREATE = "CREATE OR REPLACE TABLE u (id INTEGER) SHARD BY HASH (id) ON GROUPS ({})"
 
 
@@ -64,6 +66,7 @@ def test_a_transaction_is_told_to_begin_again(behind) -> None:
     assert node.primary.session().execute("FROM u").fetchall() == []
 
 
+@pytest.mark.quick
 def test_a_rollback_does_not_take_the_guard_away(behind) -> None:
     node, _ = behind
     session = node.database.session()

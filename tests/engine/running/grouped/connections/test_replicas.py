@@ -16,6 +16,8 @@ from duckraft.engine.running.grouped.transactions import moments
 from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 SUM = "SELECT sum(v) FROM t"
 ONE = "SELECT v FROM t WHERE id = 7"
 JOIN = "SELECT count(*) FROM t a JOIN t b ON a.v = b.id"
@@ -93,6 +95,8 @@ def test_a_replica_sees_the_moment_at_which_commits_are_held(session, home, watc
     assert sorted(watched.nodes("SUM(v)")) == ["east2", "north2", "west2"]
 
 
+@pytest.mark.quick_cases(1)
+@pytest.mark.quick
 @pytest.mark.usefixtures("large")
 @pytest.mark.parametrize("sqlstate", ["08006", "57P03", "53100"])
 def test_the_primary_reads_for_a_replica_that_cannot(session, watched, sqlstate) -> None:
@@ -184,6 +188,7 @@ def test_a_replica_catches_up_once_with_what_the_session_has_changed(session, wa
     assert levels == told
 
 
+@pytest.mark.quick
 def test_weak_reads_go_on_without_a_primary_and_say_what_they_lack(session, home, monkeypatch) -> None:
     def refuse(*_: object) -> None:
         raise OperationalError("the group has no primary", sqlstate="57P03")

@@ -17,6 +17,8 @@ from duckraft.engine.running.grouped.definitions import altering
 from duckraft.engine.running.grouped.definitions.altering import finish
 from duckraft.engine.session import Session
 
+pytestmark = pytest.mark.slow
+
 
 class Gone(BaseException):
     """The coordinating node ends here."""
@@ -111,6 +113,7 @@ def test_what_was_half_made_or_dropped_is_swept_away(
     assert taken
 
 
+@pytest.mark.quick
 def test_a_group_that_is_lost_gets_the_change_when_it_is_back(
     session: Session, home: Database, groups: dict[str, Database], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -133,6 +136,7 @@ def test_a_group_that_is_lost_gets_the_change_when_it_is_back(
     assert others == [first, first]
 
 
+@pytest.mark.quick
 def test_rows_that_one_group_refuses_leave_all_as_they_were(
     session: Session, groups: dict[str, Database]
 ) -> None:

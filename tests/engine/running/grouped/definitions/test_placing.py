@@ -57,6 +57,7 @@ def placed(session: Session, clause: str) -> tuple[str, ...]:
     return () if one is None else tuple(dict.fromkeys(one.groups))
 
 
+@pytest.mark.slow
 def test_named_nodes_have_the_table_in_their_groups(session: Session) -> None:
     session.execute("CREATE REPLICATION GROUP east ON NODES (n1, n2, n3)")
     session.execute("CREATE REPLICATION GROUP west ON NODES (n3, n4)")
@@ -66,6 +67,7 @@ def test_named_nodes_have_the_table_in_their_groups(session: Session) -> None:
     assert placed(session, "SHARD BY HASH (id)") == ()
 
 
+@pytest.mark.slow
 def test_nodes_without_a_group_get_one(session: Session) -> None:
     assert placed(session, "SHARD BY HASH (id) ON NODES (n2)") == ("g1",)
     assert placed(session, "SHARD BY HASH (id) ON NODES (n4, n5, n6)") == ("g2",)
@@ -73,6 +75,7 @@ def test_nodes_without_a_group_get_one(session: Session) -> None:
     assert found == [(["n2", "n1", "n3"],), (["n4", "n5", "n6"],)]
 
 
+@pytest.mark.slow
 def test_tables_are_spread_where_a_shard_is_kept_by_some_nodes_only(home: Database, session: Session) -> None:
     session.execute("SET CLUSTER replicas = 2")
     assert placed(session, "SHARD BY HASH (id)") == ()
@@ -96,6 +99,7 @@ def three(session: Session) -> Session:
     return session
 
 
+@pytest.mark.slow
 def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
     three.execute("CREATE TABLE large (id BIGINT) SHARD BY HASH (id) SHARDS 1")
     assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g2",)  # It has fewer tables.
@@ -106,6 +110,7 @@ def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
     assert placed(three, "SHARD BY HASH (id) SHARDS 2") == ("g2", "g3")
 
 
+@pytest.mark.slow
 def test_few_shards_keep_away_from_groups_that_are_busy_or_silent(
     three: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -132,6 +137,7 @@ def test_a_table_goes_where_the_one_is_that_it_is_colocated_with(home: Database,
         assert caught.value.sqlstate == sqlstate
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(
     ("other", "over_groups"),
     [
@@ -188,6 +194,7 @@ def test_a_database_without_nodes_says_so() -> None:
         database.sharding.create_table("t", {"id": "BIGINT"}, Hash("id", nodes=["n1"]))
 
 
+@pytest.mark.slow
 def test_the_definition_of_a_table_on_all_nodes_makes_one_there_again(
     home: Database, session: Session
 ) -> None:

@@ -41,6 +41,7 @@ def check_nothing_is_left(both: Both) -> None:
         assert {table.name for table in group.catalog.ready_tables()} - {"group_decisions"} == expected
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(
     ("old", "new"), [(HERE, BOTH), (BOTH, HERE), (BOTH, BOTH), (BOTH, WEST), (WEST, BOTH)]
 )
@@ -63,6 +64,7 @@ def test_a_table_is_replaced_by_its_own_rows_or_stays_whole(both: Both, old: str
     check_nothing_is_left(both)
 
 
+@pytest.mark.slow
 def test_whenever_the_node_dies_there_is_the_old_table_or_the_new(
     both: Both, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -13,6 +13,8 @@ from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 COLUMNS = "(id BIGINT PRIMARY KEY, v INTEGER NOT NULL, s VARCHAR DEFAULT 'x', UNIQUE (id, v), CHECK (v > 0))"
 
 
@@ -95,6 +97,7 @@ def test_each_group_is_a_shard_with_the_rows_that_it_tells(session: Session) -> 
     ]
 
 
+@pytest.mark.quick
 def test_a_group_that_does_not_answer_has_null_for_its_rows(
     session: Session, groups: dict[str, Database], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,6 +16,8 @@ from tests.engine.running.grouped.both import Both, opened
 from tests.engine.running.grouped.in_process import InProcess
 from tests.engine.two_nodes import two_nodes
 
+pytestmark = pytest.mark.slow
+
 ON = "ON GROUPS (east, west)"
 BY_ID = f"SHARD BY HASH (id) {ON}"
 ROWS = "SELECT i AS id, 'x' || i AS s FROM range(100) r(i)"

@@ -12,6 +12,8 @@ from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.defining.transactional.migration import left_over, run
 
+pytestmark = pytest.mark.slow
+
 CHANGES = [
     "UPDATE t SET v = 0 WHERE id < 500",
     "CREATE TABLE u (id INTEGER PRIMARY KEY, w INTEGER) SHARD BY HASH (id) ON GROUPS (east, west)",
@@ -107,6 +109,7 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
     assert seen(other, groups) == (after if is_decided else before)
 
 
+@pytest.mark.quick
 def test_a_default_draws_from_its_sequence_as_before(session: Session) -> None:
     columns = "(id INTEGER PRIMARY KEY DEFAULT nextval('s'), m INTEGER)"
     run(session, "CREATE SEQUENCE s", f"CREATE TABLE a {columns} SHARD BY HASH (id) ON GROUPS (east, west)")

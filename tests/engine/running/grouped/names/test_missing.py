@@ -29,6 +29,7 @@ def without_west(home: Database, session: Session, monkeypatch: pytest.MonkeyPat
     return home.session()
 
 
+@pytest.mark.slow
 def test_the_tables_and_shards_that_are_needed_are_named(without_west: Session) -> None:
     for sql, shards in (
         ("SELECT count(*) FROM t", OF_T),

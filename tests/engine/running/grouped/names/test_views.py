@@ -9,6 +9,8 @@ import pytest
 
 from duckraft.engine.session import Session
 
+pytestmark = pytest.mark.slow
+
 VIEWS = (
     "CREATE VIEW w AS SELECT v, count(*) AS n FROM t GROUP BY v",
     "CREATE VIEW named (x, y) AS SELECT v, n FROM w WHERE n > 1",

@@ -13,6 +13,8 @@ from duckraft.engine.planner.tier import Tier
 from tests.engine.running.grouped.both import Both, opened
 from tests.engine.running.grouped.random_queries import Queries, fill
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def both() -> Iterator[Both]:
@@ -37,6 +39,7 @@ def copies(both: Both, table: str) -> list[list[object]]:
     ]
 
 
+@pytest.mark.quick
 def test_every_change_is_made_in_all_copies(both: Both) -> None:
     both.change("UPDATE nation SET name = upper(name) WHERE n > ?", [5])
     both.change("DELETE FROM nation WHERE n = 4")
@@ -59,6 +62,7 @@ def test_one_copy_that_refuses_undoes_all(both: Both) -> None:
     assert [len(copy) for copy in copies(both, "nation")] == [10, 11, 10]
 
 
+@pytest.mark.quick
 def test_they_are_read_as_in_one_duckdb(both: Both) -> None:
     for sql, tier in (
         ("SELECT * FROM nation ORDER BY n", Tier.ROUTE),

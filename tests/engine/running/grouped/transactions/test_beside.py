@@ -9,6 +9,8 @@ from duckraft.engine.errors import LockTimeoutError, OperationalError
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.grouped.bank import add, balances, once_let_go, transfer
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     "changes",
@@ -57,6 +59,7 @@ def test_repeatable_read_sees_both_as_of_its_first_statement(bank: Database, fir
     assert error_of(session, "DELETE FROM till").sqlstate == "40001"
 
 
+@pytest.mark.quick
 def test_repeatable_read_goes_on_without_a_group_that_it_does_not_need(
     bank: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:

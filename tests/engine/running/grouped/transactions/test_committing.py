@@ -20,6 +20,8 @@ from duckraft.engine.session import Session
 from tests.engine.running.grouped.in_process import InProcess
 from tests.engine.two_nodes import Node
 
+pytestmark = pytest.mark.slow
+
 GROUPS = ("east", "north", "west")
 
 
@@ -147,6 +149,8 @@ def test_a_group_in_which_it_has_failed_undoes_all(home: Database, group: str) -
     assert count(session) == 0
 
 
+@pytest.mark.quick_cases(1)
+@pytest.mark.quick
 @pytest.mark.parametrize("writes", [True, False])
 @pytest.mark.parametrize("is_noticed", [True, False])
 def test_serializable_fails_if_a_group_that_it_has_only_read_has_another_primary(

@@ -18,6 +18,7 @@ GROUPS = ("east", "north", "west")
 WAIT_S = 60.0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [2, 3])
 def test_the_youngest_of_a_circle_gives_way(count: int) -> None:
     with ExitStack() as opened:

@@ -17,6 +17,7 @@ class Gone(BaseException):
     """The coordinator ends here."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 def test_both_kinds_are_changed_or_neither(bank: Database, level: str) -> None:
     session, other = bank.session(), bank.session()
@@ -53,6 +54,7 @@ def test_savepoints_go_back_everywhere(bank: Database) -> None:
     assert balances(session) == (102, 101, 100)
 
 
+@pytest.mark.slow
 def test_a_failure_here_frees_the_locks_in_groups(bank: Database) -> None:
     session, other = bank.session(), bank.session()
     session.execute("BEGIN")
@@ -78,6 +80,7 @@ def test_a_key_that_is_checked_by_commit_undoes_the_groups(bank: Database) -> No
     assert balances(session) == (100, 100, 100)
 
 
+@pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(("steps", "is_committed"), [(1, False), (2, False), (3, True), (4, True)])
 def test_what_a_coordinator_has_left_here_is_settled(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int, is_committed: bool

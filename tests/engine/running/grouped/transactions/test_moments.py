@@ -16,6 +16,8 @@ from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
 from tests.engine.running.grouped.bank import add, once_let_go, transfer
 from tests.engine.running.grouped.in_process import InProcess
 
+pytestmark = pytest.mark.slow
+
 GROUPS = ("east", "north", "west")
 ACCOUNTS = 30
 
