@@ -78,16 +78,19 @@ def test_what_waits_is_bounded_but_a_single_message_always_goes(runner: asyncio.
 
         other = Wire(theirs, Contact(), 1 << 20, arrive, lambda _: None)
         await asyncio.wait_for(done.wait(), PATIENCE_S)
-        taken.append(wire.send(1, b"room again"))
-        while arrived.qsize() < 2:
-            await asyncio.sleep(0.001)
+        async with asyncio.timeout(PATIENCE_S):
+            # The message may arrive before its sender has noticed that it was the last frame.
+            while not wire.send(1, b"room again"):
+                await asyncio.sleep(0.001)
+            while arrived.qsize() < 2:
+                await asyncio.sleep(0.001)
         wire.close()
         other.close()
         taken.append(wire.send(1, b"too late"))
         return taken, [arrived.get(), arrived.get()]
 
     taken, arrived = runner.run(fill())
-    assert taken == [True, False, True, False]
+    assert taken == [True, False, False]
     assert arrived == [4 << 20, 10]
 
 
