@@ -30,13 +30,15 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--tier",
         choices=(QUICK, SLOW, ALL),
-        help="default: quick; all with --configuration, or for tests that are named as FILE::TEST",
+        help="default: quick; all with --configuration, when rewriting, or for tests named as FILE::TEST",
     )
 
 
 def selected_tier(config: pytest.Config) -> str:
     is_specific = config.getoption("--configuration") or all("::" in argument for argument in config.args)
-    return config.getoption("--tier") or (ALL if is_specific else QUICK)
+    # Otherwise the expected output of slow tests would silently stay as it was.
+    is_rewriting = config.getoption("--rewrite", False) or os.environ.get("DUCKRAFT_REWRITE_DOCS")
+    return config.getoption("--tier") or (ALL if is_specific or is_rewriting else QUICK)
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -1,7 +1,7 @@
 """What a statement gives in PostgreSQL's dialect, a real PostgreSQL gives too: the same rows, or the same SQLSTATE.
 
 PostgreSQL's answers are recorded in `answers.test`, so that the quick tier needs no server. After a change of the
-cases, `pytest --tier slow --rewrite` of this file records them again.
+cases, `pytest --rewrite` of this file records them again.
 """
 
 from __future__ import annotations
