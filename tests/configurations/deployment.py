@@ -6,6 +6,7 @@ left them, or those of a new database. Statistics and caches survive, so a test 
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
@@ -14,7 +15,8 @@ from enum import StrEnum
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.changing.dealt import Turns
+from duckraft.engine.running.changing import dealt
+from duckraft.engine.running.grouped.changes import loading
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier
@@ -96,12 +98,11 @@ class Deployment:
     def prepare(self) -> None:
         """Fill the database, unless the last test has left it filled."""
         if self._filled is None and self._fill is not None:
+            _restart_round_robin(self.engine)
             with self.database.session() as session:
                 self._fill(session)
             self._filled = _Snapshot(self.engine)
-        for one in with_groups(self.engine):
-            # The round robin remembers tables by name, and decides the order and the rowids of their rows.
-            one.gateway.shared(Turns)._dealt.clear()
+        _restart_round_robin(self.engine)
 
     def recycle(self) -> bool:
         """End all sessions, and empty the database if it was changed. Returns whether another test can use it."""
@@ -128,6 +129,13 @@ class Deployment:
             session.cancel()  # All of them first: one may wait for a lock that another holds.
         for session in sessions:
             session.close()
+
+
+def _restart_round_robin(database: Database) -> None:
+    """Its counters outlive tables, and decide which group and which shard get the rows of a table without a key."""
+    database.gateway.shared(loading.Turns)._turns = itertools.count()
+    for one in with_groups(database):
+        one.gateway.shared(dealt.Turns)._dealt.clear()
 
 
 def _drop_all(session: Session) -> None:

@@ -66,6 +66,19 @@ def test_a_database_is_filled_again_only_after_a_change(configuration: Configura
             assert len(fills) == before + is_change, statements
 
 
+def test_rows_without_a_key_go_where_they_go_in_a_new_database() -> None:
+    placements = []
+    with closing(Deployment(Configuration.DISTRIBUTED)) as deployment:
+        for _ in range(3):
+            deployment.prepare()
+            session = deployment.database.session()
+            session.execute("CREATE TABLE t (v INTEGER) SHARD BY EVENLY")
+            session.execute("INSERT INTO t VALUES (1)")
+            placements.append(contents(deployment.engine))
+            assert deployment.recycle()
+    assert placements == [placements[0]] * 3
+
+
 @pytest.mark.parametrize("sql", ["SET GLOBAL threads = 1", "CREATE ROLE staff", "ATTACH ':memory:' AS other"])
 def test_a_database_that_cannot_be_emptied_is_not_used_again(sql: str) -> None:
     with closing(Deployment(Configuration.EMBEDDED)) as deployment:
