@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from duckraft.engine.database import Database
+from tests.configurations.deployment import Configuration, Deployment
 
 from .runner import FILES, BadFileError, first_difference, restarts
 
@@ -22,8 +23,10 @@ NOT_WHOLE = {
 
 @pytest.mark.sql
 @pytest.mark.parametrize("path", [path for path in FILES if not restarts(path)], ids=lambda path: path.stem)
-def test_a_file_runs_whole(path: Path, tmp_path: Path, database: Database) -> None:
-    check(path, first_difference(path, tmp_path, database=database))
+def test_a_file_runs_whole(path: Path, tmp_path: Path, configuration: Configuration) -> None:
+    # Not a shared database: these scripts leave state of every kind, which changed the outcome of later ones.
+    with closing(Deployment(configuration)) as deployment:
+        check(path, first_difference(path, tmp_path, database=deployment.database))
 
 
 @pytest.mark.quick_cases(1)
