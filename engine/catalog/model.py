@@ -351,6 +351,11 @@ class Catalog:
         """All tables that can be used, by name."""
         return (table for _, table in sorted(self.tables.items()) if table.state is TableState.READY)
 
+    def listed_table(self, schema: str, name: str) -> Table | None:
+        """The table that users see under this name, local or distributed. A distributed one has no placements."""
+        grouped = self.grouped.get((schema.lower(), name.lower()))
+        return self.table(schema, name) if grouped is None else grouped.table
+
     def listed_tables(self) -> Iterator[Table]:
         """All tables that users see, by name: those over groups, too."""
         grouped = {key: one.table for key, one in self.grouped.items()}

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ..errors import Error, QueryCanceledError
+from ..running.changing.keys.binding import bindable
 from ..running.context import Context
 from ..running.describing import binding_connection, with_nulls
 from ..sql.classify import StatementKind, classify
@@ -75,6 +76,7 @@ def _is_refused(context: Context, sql: str) -> bool:
         return _REFUSED in str(json.loads(told).get("error_message"))
     if kind in _CHANGES:
         try:
+            sql = bindable(context, sql, kind)
             with suppress(ValueError), binding_connection(context, sql, kind) as connection:
                 duck.execute(connection, f"EXPLAIN {with_nulls(sql)}")
         except QueryCanceledError:

@@ -8,8 +8,7 @@ from dataclasses import replace
 
 from ..catalog.model import Catalog, Sequence, Table
 from ..shards.definitions import defaults_and_generated
-from ..shards.elsewhere import empty_table
-from ..shards.names import shard_table
+from ..shards.elsewhere import defining_table
 from ..sql.names import folded
 from ..sql.sequences import at_gateway, sequence_names
 from .gateway import Gateway
@@ -34,9 +33,8 @@ class _Drawn:
         return known[1]
 
     def _read(self, table: Table) -> dict[str, tuple[str, ...]]:
-        defined = empty_table(table) if table.key in self._gateway.catalog.grouped else shard_table(table, 0)
         with self._gateway.asking(about_rows=False) as connection:
-            defaults, _ = defaults_and_generated(connection, defined)
+            defaults, _ = defaults_and_generated(connection, defining_table(table))
         texts = {folded(column): at_gateway(default or "") for column, default in defaults.items()}
         return {
             column: name

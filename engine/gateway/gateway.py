@@ -176,8 +176,12 @@ class Gateway:
         return self.catalog.shard(number).node if self.cluster is None else self.cluster.node
 
     def find_table(self, name: tuple[str, ...]) -> Table | None:
-        """The table of the catalog that a name of one to three parts means."""
+        """The local table that a name of one to three parts means: for access to its shards."""
         return None if self.is_elsewhere(name) else self.catalog.table(*self.schema_and_name(name))
+
+    def find_listed(self, name: tuple[str, ...]) -> Table | None:
+        """The local or distributed table that a name means: for its existence, columns and keys."""
+        return None if self.is_elsewhere(name) else self.catalog.listed_table(*self.schema_and_name(name))
 
     def find_grouped(self, name: tuple[str, ...]) -> GroupedTable | None:
         """The table over groups that a name means."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 
 from ..catalog.model import KeyKind
-from ..shards.elsewhere import empty_table
+from ..shards.elsewhere import defining_table
 from ..shards.names import shard_table
 from ..sql.lexer import Kind, Lexeme, significant
 from ..sql.names import name_at
@@ -86,9 +86,10 @@ def _described(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int
     found = name_at(lexemes, start)
     if found is None or (found[1] < len(lexemes) and lexemes[found[1]].text != ")"):
         return None
-    defined = _defined(gateway, found[0])
-    if defined is None:
+    table = gateway.find_listed(found[0])
+    if table is None:
         return None
+    defined = defining_table(table)
     text = f"DESCRIBE {defined}"
     if gateway.catalog.sequences:
         default = at_gateway_sql('"default"')
@@ -118,15 +119,6 @@ def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int, in
     return lexemes[index].start, lexemes[index + 3].end, text
 
 
-def _defined(gateway: Gateway, name: tuple[str, ...]) -> str | None:
-    """The full name of what has the definition of a table: a shard or, of one over groups, that which is empty."""
-    table = gateway.find_table(name)
-    if table is not None:
-        return shard_table(table, 0)
-    grouped = gateway.find_grouped(name)
-    return None if grouped is None else empty_table(grouped.table)
-
-
 def _about(gateway: Gateway, name: tuple[str, ...], word: str) -> str | None:
     """What is asked instead: another call or, in parentheses, a query. None for a name that is no table of ours."""
     if word in _STORAGE:
@@ -138,10 +130,10 @@ def _about(gateway: Gateway, name: tuple[str, ...], word: str) -> str | None:
             for number in range(table.strategy.shard_count)
         ]
         return f"({' UNION ALL '.join(shards)})"
-    defined = _defined(gateway, name)
-    if defined is None:
+    table = gateway.find_listed(name)
+    if table is None:
         return None
-    quoted = quote_string(defined)
+    quoted = quote_string(defining_table(table))
     marks, primary = _marks(gateway, name), _kept_columns(gateway, name, KeyKind.PRIMARY)
     if word == "PRAGMA_SHOW" and marks:
         return f"(SELECT * REPLACE ({marks} AS key) FROM system.main.pragma_show({quoted}))"

@@ -59,7 +59,7 @@ def show_catalog(context: Context, statement: Statement, parameters: Parameters)
     shown = parse_shown_list(statement)
     name, start = shown.name, shown.rest_start
     gateway = context.gateway
-    if shown.table and gateway.find_table(shown.table) is None and gateway.find_grouped(shown.table) is None:
+    if shown.table and gateway.find_listed(shown.table) is None:
         raise ProgrammingError(
             f'there is no sharded table "{".".join(shown.table)}"',
             sqlstate="42P01",

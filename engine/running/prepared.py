@@ -19,8 +19,8 @@ from ..sql.classify import StatementKind
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind, Lexeme, scan, significant
 from ..sql.locking import without_row_locks
-from ..sql.names import name_at
 from ..sql.statement import Statement
+from ..sql.target import name_of_target
 from ..sql.within import as_queries
 from ..storage import duck
 from ..system_tables.filling import fill_system_tables
@@ -63,10 +63,6 @@ _PASSED_AS_THEY_ARE = frozenset(
 
 _INTEGER_DIGITS = 10
 """A number of fewer digits is an INTEGER, as DuckDB takes it from Python too."""
-
-
-_VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "TRUNCATE", "COPY"})
-_BEHIND_VERBS = frozenset({"OR", "REPLACE", "IGNORE", "INTO", "FROM", "TABLE"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,18 +248,10 @@ def _judge(context: Context, body: str, start: int, kind: StatementKind) -> tupl
 
 
 def shard_of_target(context: Context, body: str) -> int | None:
-    """The first shard of the table that a change is about; None if it is no table of the catalog."""
-    lexemes = significant(body)
-    depth = 0
-    for index, lexeme in enumerate(lexemes):
-        depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
-        if depth == 0 and lexeme.upper in _VERBS:
-            while index < len(lexemes) and lexemes[index].upper in _VERBS | _BEHIND_VERBS:
-                index += 1
-            found = name_at(lexemes, index)
-            table = context.gateway.find_table(found[0]) if found is not None else None
-            return None if table is None else table.placements[0]
-    return None
+    """The first shard of the table that a change is about; None if it is no local table."""
+    name = name_of_target(body)
+    table = None if name is None else context.gateway.find_table(name)
+    return None if table is None else table.placements[0]
 
 
 def _with_literal(statement: str, parameter: str, literal: str) -> str:

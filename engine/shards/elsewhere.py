@@ -19,6 +19,7 @@ from ..storage import duck
 from ..storage.shard import PREFIX
 from ..types import quote_identifier, quote_string
 from .binding import view_name
+from .names import shard_table
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -34,6 +35,11 @@ DATABASE = f"{PREFIX}elsewhere"
 def empty_table(table: Table) -> str:
     """The full name of the empty one."""
     return f"{_schema(table)}.{quote_identifier(table.name)}"
+
+
+def defining_table(table: Table) -> str:
+    """The full name of a DuckDB table with the definition of a local or distributed table."""
+    return shard_table(table, 0) if table.placements else empty_table(table)
 
 
 def make(connection: duck.Connection, one: GroupedTable) -> None:

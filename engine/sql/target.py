@@ -23,6 +23,12 @@ def name_of_target(sql: str) -> tuple[str, ...] | None:
 
     A trigger is about its table, as an index is where it is made, and a comment on a column about the column's.
     """
+    found = find_target(sql)
+    return None if found is None else found[0]
+
+
+def find_target(sql: str) -> tuple[tuple[str, ...], int, int] | None:
+    """As `name_of_target`, with the offsets in the text at which the name starts and ends."""
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
     start = 0
@@ -40,7 +46,8 @@ def name_of_target(sql: str) -> tuple[str, ...] | None:
     found = name_at(lexemes, at)
     if found is None:
         return None
-    return found[0][:-1] if words[:3] == ["COMMENT", "ON", "COLUMN"] else found[0]
+    name = found[0][:-1] if words[:3] == ["COMMENT", "ON", "COLUMN"] else found[0]
+    return name, lexemes[at].start, lexemes[found[1] - 1].end
 
 
 def start_of_target(lexemes: list[Lexeme], start: int = 0) -> int:

@@ -112,7 +112,7 @@ def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
         )
         if not rows:
             return None
-        table = gateway.catalog.table(schema, name)
+        table = gateway.catalog.listed_table(schema, name)
         if table is not None:
             columns = [(column.name, column.declared) for column in table.columns]
         else:

@@ -140,10 +140,10 @@ def _target(session: Session, sql: str) -> _Target | None:
     context = session.context
     if len(name) == 1 and name[0].lower() in context.temporaries:
         return None if _is_plain(sql, {}) else _temporary(context.connections.gateway, name[0])
-    table = context.gateway.find_table(name)
+    table = context.gateway.find_listed(name)
     if table is None:  # Another node of the cluster may have made it just now.
         session.catch_up()
-        table = context.gateway.find_table(name)
+        table = context.gateway.find_listed(name)
     return None if table is None else _Target(table.name, table.columns, table)
 
 

@@ -26,8 +26,7 @@ def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
     """The one that a name means in a session; None if it means something else, or that is not certain."""
     catalog, last = context.gateway.catalog, name[-1].lower()
     for schema in _schemas(context, name):
-        grouped = catalog.grouped.get((schema, last))
-        table = catalog.table(schema, last) if grouped is None else grouped.table
+        table = catalog.listed_table(schema, last)
         if table is not None or any(known.key == ("VIEW", schema, last) for known in catalog.definitions):
             return table
     return None

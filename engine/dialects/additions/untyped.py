@@ -99,7 +99,7 @@ def _names(gateway: Gateway) -> frozenset[str]:
         names = frozenset(
             [
                 one.name.lower()
-                for one in catalog.ready_tables()
+                for one in catalog.listed_tables()
                 if any(_is_wide(column.type) for column in one.columns)
             ]
             + [one.name.lower() for one in catalog.definitions if one.kind == "VIEW"]
@@ -209,7 +209,7 @@ def _of_default(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
 def _table(context: Context, name: tuple[str, ...]) -> Table | None:
     *above, last = name
     is_home = bool(above) and above[-1].lower() == HOME and not context.gateway.has_schema(HOME)
-    return context.gateway.find_table(("main", last) if is_home else name)
+    return context.gateway.find_listed(("main", last) if is_home else name)
 
 
 def _of_rows(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tuple[int, str]]:

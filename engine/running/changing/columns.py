@@ -14,6 +14,7 @@ from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...shards.definitions import generated_columns
+from ...shards.elsewhere import defining_table
 from ...shards.names import shard_table
 from ...shards.states import has_states
 from ...sql.sequences import at_gateway, draws
@@ -44,18 +45,18 @@ def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
     return list(described_columns(gateway, table).insertable)
 
 
-def described_columns(gateway: Gateway, table: Table, defined: str = "") -> Described:
-    """All columns of a table. defined: the full name of what has its definition, if that is not its first shard."""
+def described_columns(gateway: Gateway, table: Table) -> Described:
+    """All columns of a local or distributed table."""
     catalog = gateway.catalog
-    if defined or catalog.pending is not None or catalog.tables.get(table.key) is not table:
-        return _described(gateway, table, defined or shard_table(table, 0))
+    if catalog.pending is not None or catalog.tables.get(table.key) is not table:
+        return _described(gateway, table)
     kept = gateway.shared(_Kept)
     if kept.known[0] is not catalog.tables:
         kept.known = (catalog.tables, {})
     tables, known = kept.known
     found = known.get(table.key) if tables is catalog.tables else None
     if found is None:
-        found = _described(gateway, table, shard_table(table, 0))
+        found = _described(gateway, table)
         if tables is catalog.tables:
             known[table.key] = found
     return found
@@ -68,7 +69,8 @@ class _Kept:
         self.known: tuple[object, dict[tuple[str, str], Described]] = (None, {})
 
 
-def _described(gateway: Gateway, table: Table, defined: str) -> Described:
+def _described(gateway: Gateway, table: Table) -> Described:
+    defined = defining_table(table)
     with gateway.asking(about_rows=False) as connection:
         described = duck.rows(connection, f"DESCRIBE {defined}")
         generated = generated_columns(connection, defined, described)

@@ -39,7 +39,7 @@ def copied_columns(gateway: Gateway, query: str | None) -> tuple[Column, ...]:
     reader = Reader(query or "")
     start = reader.find(0, "FROM", "TABLE") if reader.word(0) in ("SELECT", "FROM", "TABLE") else None
     found = None if start is None else name_at(reader.lexemes, start + 1)
-    table = None if found is None else gateway.find_table(found[0])
+    table = None if found is None else gateway.find_listed(found[0])
     if start is None or table is None:
         return ()
     known = {folded(column.name): column for column in table.columns}

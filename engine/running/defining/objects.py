@@ -36,7 +36,7 @@ def create_definition(
     kind = definition_kind(sql, statement.object_kind)
     tag = f"CREATE {_TAGS.get(kind, kind)}"
     name = object_name(sql, statement.object_kind)
-    if kind == "VIEW" and not statement.is_temporary and gateway.find_table(name) is not None:
+    if kind == "VIEW" and not statement.is_temporary and gateway.find_listed(name) is not None:
         raise ProgrammingError(
             f'Existing object "{name[-1]}" is a table, not a view',
             sqlstate="42809",

@@ -106,8 +106,7 @@ def alter_sequence(gateway: Gateway, connections: SessionConnections, sql: str) 
 def _owner(gateway: Gateway, name: tuple[str, ...]) -> _Key:
     """The table that a name means; PostgreSQL names the column, too. Raises ProgrammingError."""
     for meant in filter(None, (name, name[:-1])):
-        grouped = gateway.find_grouped(meant)
-        if (table := gateway.find_table(meant) if grouped is None else grouped.table) is not None:
+        if (table := gateway.find_listed(meant)) is not None:
             return table.key
     raise ProgrammingError(f'Table with name "{name[0]}" does not exist!', sqlstate="42P01")
 

@@ -24,7 +24,6 @@ from ...planner.plan import TableRoute
 from ...planner.route import routers
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
-from ...shards.elsewhere import empty_table
 from ...sql.classify import StatementKind
 from ...sql.explain import ExplainParts, parse_explain
 from ...sql.fingerprint import number_parameters
@@ -161,7 +160,7 @@ def _routes_of_change(
     match statement.kind:
         case StatementKind.INSERT:
             parts = parse_insert(text)
-            described = described_columns(context.gateway, target.table, empty_table(target.table))
+            described = described_columns(context.gateway, target.table)
             group = None if parts is None else only_group(context, target, described, parts, text, parameters)
             if group is None:
                 return (TableRoute(table, table.name, everywhere, "each row goes to the group of its key"),)

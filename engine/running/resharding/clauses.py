@@ -162,8 +162,7 @@ def _places(
 def _other(gateway: Gateway, clause: ShardClause) -> Table:
     """The table that COLOCATE WITH names. Raises ProgrammingError (42P01)."""
     name = clause.colocate_with or ()
-    grouped = gateway.find_grouped(name)
-    other = gateway.find_table(name) if grouped is None else grouped.table
+    other = gateway.find_listed(name)
     if other is None:
         raise ProgrammingError(
             f'table "{".".join(name)}" does not exist', sqlstate="42P01", position=clause.position

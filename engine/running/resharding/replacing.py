@@ -71,9 +71,7 @@ def _copies_itself(context: Context, create: CreateTable) -> bool:
     found = name_at(lexemes, 3 if words == ["SELECT", "*", "FROM"] else 1) if "FROM" in words[::2] else None
     if found is None or found[1] != len(lexemes) or words[0] not in ("SELECT", "FROM"):
         return False
-    source, target = (
-        gateway.find_table(name) or gateway.find_grouped(name) for name in (found[0], create.name)
-    )
+    source, target = (gateway.find_listed(name) for name in (found[0], create.name))
     return source is not None and source is target
 
 

@@ -163,8 +163,7 @@ def _find(context: Context, request: Request) -> TableKey | None:
             "only tables of this database are sharded, not temporary ones or those of attached databases",
             sqlstate="42P16",
         )
-    grouped = gateway.find_grouped(name)
-    table = gateway.find_table(name) if grouped is None else grouped.table
+    table = gateway.find_listed(name)
     if table is None and not request.if_exists:
         raise ProgrammingError(
             f'there is no sharded table "{".".join(name)}"',

@@ -157,7 +157,7 @@ def _is_there(state: ClientState, name: tuple[str, ...], reader: Reader, first: 
     """Whether an action adds a column IF NOT EXISTS that the table has."""
     index = first + (2 if reader.word(first + 1) == "COLUMN" else 1)
     words = [reader.word(at) for at in (first, index, index + 1, index + 2)]
-    table = state.session.context.gateway.find_table(home_of(state, name))
+    table = state.session.context.gateway.find_listed(home_of(state, name))
     if words != ["ADD", "IF", "NOT", "EXISTS"] or table is None or index + 3 >= reader.end:
         return False
     column = folded(reader.lexemes[index + 3].identifier)

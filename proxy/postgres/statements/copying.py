@@ -16,9 +16,8 @@ from typing import TYPE_CHECKING
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import DataError, Error, ProgrammingError
 from duckraft.engine.results.result import Result
-from duckraft.engine.running.changing.columns import described_columns
+from duckraft.engine.running.changing.columns import insertable_columns
 from duckraft.engine.running.changing.plain_rows import PlainTargets
-from duckraft.engine.shards.elsewhere import empty_table
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.storage.text_files.doubts import is_other_order, other_order
@@ -264,15 +263,9 @@ def _filled(state: ClientState, text: CopyText) -> tuple[Column, ...]:
     name = home_of(state, text.name)
     context = state.session.context
     is_temporary = len(name) == 1 and name[0].lower() in context.temporaries
-    table = None if is_temporary else context.gateway.find_table(name)
-    grouped = None if is_temporary else context.gateway.find_grouped(name)
-    described = None
-    if grouped is not None:
-        described = described_columns(context.gateway, grouped.table, empty_table(grouped.table))
-    elif table is not None:
-        described = described_columns(context.gateway, table)
-    if described is not None:
-        columns = tuple(one.column for one in described.insertable)
+    table = None if is_temporary else context.gateway.find_listed(name)
+    if table is not None:
+        columns = tuple(one.column for one in insertable_columns(context.gateway, table))
     else:
         listed = ".".join(map(quote_identifier, name))
         result = state.session.execute(f"SELECT * FROM {listed} LIMIT 0")

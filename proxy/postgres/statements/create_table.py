@@ -116,7 +116,7 @@ def find_create_table(state: ClientState, sql: str) -> Statement | None:
     if not parts and not is_unlogged:
         return None
     gateway, full = state.session.context.gateway, home_of(state, name)
-    is_there = may_exist and (gateway.find_table(full) or gateway.find_grouped(full)) is not None
+    is_there = may_exist and gateway.find_listed(full) is not None
     return CreateTable(state, sql, name, parts, is_there=is_there)
 
 

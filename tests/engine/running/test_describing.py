@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -12,14 +12,18 @@ from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
+
+
+def _fill(session: Session) -> None:
+    session.execute(
+        "CREATE TABLE t (id BIGINT PRIMARY KEY, n VARCHAR, d DATE, x DECIMAL(10, 2), l INTEGER[])"
+    )
+
 
 @pytest.fixture
-def session() -> Iterator[Session]:
-    with Database.open(shards=3) as database, database.session() as session:
-        session.execute(
-            "CREATE TABLE t (id BIGINT PRIMARY KEY, n VARCHAR, d DATE, x DECIMAL(10, 2), l INTEGER[])"
-        )
-        yield session
+def database(database_with: Callable[..., Database]) -> Database:
+    return database_with(_fill)
 
 
 @pytest.mark.parametrize(
@@ -31,6 +35,9 @@ def session() -> Iterator[Session]:
         ("INSERT INTO t VALUES ($1, $2, $3, $4, $5)", ["BIGINT", "VARCHAR", "DATE", "DECIMAL(10,2)", "INTEGER[]"]),
         ("UPDATE t SET x = $2 WHERE id = $1", ["BIGINT", "DECIMAL(10,2)"]),
         ("DELETE FROM t WHERE id IN ($1, $2)", ["BIGINT", "BIGINT"]),
+        ("UPDATE main.t SET x = $1 WHERE main.t.d > $2", ["DECIMAL(10,2)", "DATE"]),
+        ("INSERT INTO t AS o (id) VALUES ($1) ON CONFLICT (id) DO UPDATE SET d = $2", ["BIGINT", "DATE"]),
+        ("MERGE INTO t USING t AS s ON t.id = s.id WHEN MATCHED THEN UPDATE SET l = $1", ["INTEGER[]"]),
         ("SELECT $1", ["VARCHAR"]),
         ("SELECT $1 + 1, upper($2)", ["BIGINT", "VARCHAR"]),
         ("SELECT $2, id FROM t WHERE d = $1", ["DATE", "VARCHAR"]),
@@ -148,6 +155,7 @@ def test_parameters_that_a_text_leaves_out_cost_nothing(session: Session) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.internals
 def test_parameters_that_may_be_anything_cost_one_question(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from decimal import Decimal
 
 import pytest
@@ -14,25 +14,26 @@ from duckraft.engine.session import Session
 from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.proxy.postgres.written import KnownTexts, with_digits, written
 
+pytestmark = pytest.mark.sql("embedded", "distributed")
 
-@pytest.fixture(scope="module")
-def database() -> Iterator[Database]:
-    """Its tables are written to; tests read what they have written."""
-    with Database.open(None, shards=2) as database, database.session() as session:
-        session.execute(
-            "CREATE TABLE rates (id INTEGER PRIMARY KEY, pair VARCHAR(6), rate postgresql.numeric, n INTEGER)"
-        )
-        session.execute("CREATE TABLE wide (id INTEGER, rate DECIMAL(38,20), pair VARCHAR)")
-        session.execute("INSERT INTO wide VALUES (1, 0.5, 'eurusd'), (2, 0.00000000000000000001, 'toolong')")
-        yield database
+
+def _fill(session: Session) -> None:
+    session.execute(
+        "CREATE TABLE rates (id INTEGER PRIMARY KEY, pair VARCHAR(6), rate postgresql.numeric, n INTEGER)"
+    )
+    session.execute("CREATE TABLE wide (id INTEGER, rate DECIMAL(38,20), pair VARCHAR)")
+    session.execute("INSERT INTO rates VALUES (1, 'eurusd', 1.08347, 2)")
+    session.execute("INSERT INTO wide VALUES (1, 0.5, 'eurusd'), (2, 0.00000000000000000001, 'toolong')")
+
+
+@pytest.fixture
+def database(database_with: Callable[..., Database]) -> Database:
+    return database_with(_fill)
 
 
 @pytest.fixture
 def session(database: Database) -> Iterator[Session]:
-    """With one row in the table."""
     with database.session(Client("ada", "postgres")) as session:
-        session.execute("DELETE FROM rates")
-        session.execute("INSERT INTO rates VALUES (1, 'eurusd', 1.08347, 2)")
         yield session
 
 

@@ -1,15 +1,39 @@
-"""Statements as a shard can bind them, for who describes or prepares one: it has not the keys that duckraft keeps."""
+"""DML in a form that DuckDB can bind, to describe or prepare it.
+
+A shard lacks the keys that duckraft enforces itself. A distributed table has no shard here and its name is a view, so
+its empty stand-in becomes the target.
+"""
 
 from __future__ import annotations
 
+from ....shards.elsewhere import empty_table
 from ....sql.classify import StatementKind
+from ....sql.names import folded
+from ....sql.target import find_target
 from ...context import Context
+
+_WRITES = frozenset(
+    {
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.TRUNCATE,
+        StatementKind.COPY_FROM,
+    }
+)
 
 
 def bindable(context: Context, sql: str, kind: StatementKind) -> str:
     """A text with the same parameters and result, which is not to be run. Raises ProgrammingError."""
-    if kind is not StatementKind.INSERT or not context.gateway.catalog.tables:
+    gateway = context.gateway
+    if kind in _WRITES and gateway.catalog.grouped and (target := find_target(sql)) is not None:
+        name, start, end = target
+        is_hidden = len(name) == 1 and folded(name[0]) in context.temporaries
+        if not is_hidden and (grouped := gateway.find_grouped(name)) is not None:
+            return sql[:start] + empty_table(grouped.table) + sql[end:]
+    if kind is not StatementKind.INSERT or not gateway.catalog.tables:
         return sql
     from .conflicts import as_bindable  # Late: it needs the planner.
 
-    return as_bindable(context.gateway, sql)
+    return as_bindable(gateway, sql)

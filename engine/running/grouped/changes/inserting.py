@@ -20,7 +20,6 @@ from ....gateway.composed import at_position, check, execute, numbered_from
 from ....planner.analysis import analyse
 from ....results.result import Result
 from ....sharding import SpreadStrategy
-from ....shards.elsewhere import empty_table
 from ....sql.fingerprint import number_parameters
 from ....sql.insert import InsertParts, parse_copy, parse_insert
 from ....sql.lexer import significant
@@ -67,7 +66,7 @@ def insert(
             "the shard key of a table over groups cannot be changed: the row would move",
             hint="Delete the row, and insert it with the other key.",
         )
-    described = described_columns(context.gateway, table.table, empty_table(table.table))
+    described = described_columns(context.gateway, table.table)
     if parts.is_values and (drawn := with_values(context, described, parts, text)) != text:
         return insert(context, sessions, table, statement.in_words(drawn), parameters)
     if parts.is_values or HANDED_IN in text:  # Other rows come from a query, which runs where it can draw.
@@ -101,7 +100,7 @@ def copy(
 ) -> Result:
     """COPY … FROM. Raises errors.Error."""
     described, connections = (
-        described_columns(context.gateway, table.table, empty_table(table.table)),
+        described_columns(context.gateway, table.table),
         context.connections,
     )
     with reading_files(context, statement, parameters) as (readable, given):

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 
 from ....gateway.connections.transport import arrived, leaving
 from ....results.opening import exactly
-from ....shards.elsewhere import empty_table
 from ....storage import duck
 from ....storage.arriving import arriving
 from ....types import quote_identifier
@@ -38,7 +37,7 @@ def move_strays(
 ) -> None:
     """Bring the rows that these groups have and others should to those. begin: as for `load`. Raises errors.Error."""
     connection = context.connections.gateway
-    described = described_columns(context.gateway, table.table, empty_table(table.table))
+    described = described_columns(context.gateway, table.table)
     job = GroupLoad(
         table, [one.column for one in described.insertable], f"FROM {_MOVING}", None, is_here=True
     )

@@ -12,7 +12,7 @@ query that reads tables over groups (`changes/feeding.py`), taking the name of o
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from math import ceil
@@ -35,6 +35,7 @@ from ....system_tables.filling import fill_system_tables
 from ....types import Parameters, quote_identifier
 from ...changing.unsteady import unsteady_call
 from ...context import Context
+from ...defining.declaring import copied_columns, with_declared
 from ...defining.definitions import define
 from ...defining.foreign_keys import check_is_not_parent, check_within_group
 from ...defining.kept_keys import without_keys
@@ -66,7 +67,7 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
     """Run a CREATE TABLE in a database that has groups, whether it is over them or not. Raises errors.Error."""
     sql, gateway = statement.text, context.gateway
     with numbered_from(sql):
-        text, _ = as_duckdb(number_parameters(sql))
+        text, declared = as_duckdb(number_parameters(sql))
         made = parse_create_table(text)
         if gateway.is_elsewhere(made.name):
             groups: tuple[str, ...] = ()
@@ -87,7 +88,7 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
             ):
                 # Another session may have taken the name while this one waited.
                 return created(
-                    _create(context, made, parameters, is_pinned=is_pinned)
+                    _create(context, made, declared, parameters, is_pinned=is_pinned)
                     if is_wanted(gateway, made)
                     else None
                 )
@@ -127,8 +128,15 @@ def _check_copies(made: CreateTable) -> None:
         )
 
 
-def _create(context: Context, made: CreateTable, parameters: Parameters, *, is_pinned: bool) -> int | None:
-    """Make the table, and fill it if there is a query: the number of rows then."""
+def _create(
+    context: Context,
+    made: CreateTable,
+    declared: Mapping[str, str],
+    parameters: Parameters,
+    *,
+    is_pinned: bool,
+) -> int | None:
+    """Make the table, and fill it if there is a query: the number of rows then. declared: see `with_declared`."""
     gateway, groups = context.gateway, made.clause.groups
     schema, name = gateway.schema_and_name(made.name)
     if (here := gateway.catalog.table(schema, name)) is not None:
@@ -148,7 +156,7 @@ def _create(context: Context, made: CreateTable, parameters: Parameters, *, is_p
     table = Table(
         schema,
         name,
-        shape.columns,
+        with_declared(shape.columns, copied_columns(gateway, made.query), declared),
         shape.primary_key,
         strategy,
         (),
