@@ -148,7 +148,7 @@ class PlainTargets:
             nullable = nullable_columns(connection, table)
         names = [name.lower() for name in parts.columns or [column.name for column in table.columns]]
         known = {column.name.lower(): column for column in table.columns}
-        key = constraints[0].columns[0].lower() if constraints else None
+        key = next((one.columns[0].lower() for one in constraints if one.kind == "PRIMARY KEY"), None)
         is_plain = (
             len(names) == len(set(names))
             and set(names) <= known.keys()

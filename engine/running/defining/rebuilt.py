@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from ...catalog.model import Table
-from ...errors import Error
+from ...errors import Error, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
 from ...lazy import dataclass
@@ -35,7 +35,8 @@ _REFUSED = re.compile(
     r"^Cannot (?:drop|change|alter)|^No support for|not (?:yet )?supported(?: yet)?|^ALTER TABLE option",
     re.IGNORECASE,
 )
-_BEHIND_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "COLLATE", "REFERENCES"})
+_BEHIND_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "GENERATED", "REFERENCES"})
+"""What ends a column's type. A collation is part of the type, as in PostgreSQL and DuckDB."""
 _BEFORE_COLUMN = frozenset({"COLUMN", "IF", "NOT", "EXISTS"})
 _ASIDE = "__duckraft_altered"
 
@@ -136,9 +137,19 @@ def _with_type(gateway: Gateway, now: Rebuilt, name: str, sql: str, rest: Sequen
     """rest: what stands behind TYPE."""
     using = next((at for at, lexeme in enumerate(rest) if lexeme.upper == "USING"), len(rest))
     kind = full_type_names(gateway, sql[rest[0].start : rest[using - 1].end])
-    value = f"CAST({quote_identifier(name)} AS {kind})"
+    bare = kind[: next((one.start for one in significant(kind) if one.upper == "COLLATE"), len(kind))]
+    value = f"CAST({quote_identifier(name)} AS {bare})"
     if using < len(rest):
         value = sql[rest[using].end : rest[-1].end]
+
+    is_generated = all(folded(column) != name for column in now.values)
+    if is_generated and using < len(rest):
+        raise ProgrammingError(
+            "cannot specify USING when altering the type of a generated column",
+            sqlstate="42611",
+            hint="Its values are computed from its expression: leave USING out.",
+            position=rest[using].start + 1,
+        )
 
     def retyped(item: str) -> str:
         lexemes = significant(item)

@@ -107,3 +107,10 @@ def test_what_a_table_demands_holds(session: Session, columns: str) -> None:
                 assert outcomes[0] == outcomes[1]
         asked = "SELECT * FROM t ORDER BY id"
         assert session.execute(asked).fetchall() == plain.execute(asked).fetchall()
+
+
+def test_a_check_that_names_no_column_is_no_key(session: Session) -> None:
+    session.execute("CREATE TABLE t (level INT CHECK (true)) SHARD BY HASH (level) SHARDS 1")
+    for level in (7, 8, 9):
+        session.execute(f"INSERT INTO t VALUES ({level})")
+    assert session.execute("FROM t ORDER BY level").fetchall() == [(7,), (8,), (9,)]

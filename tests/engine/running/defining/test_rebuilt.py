@@ -155,3 +155,21 @@ def test_names_may_have_parentheses(session: Session) -> None:
     assert rows(session, "SELECT sql FROM duckdb_tables() WHERE table_name <> 't'") == [
         ('CREATE TABLE "a(,b"("x(" INTEGER PRIMARY KEY);',)
     ]
+
+
+def test_a_generated_column_of_another_type_is_still_computed(session: Session) -> None:
+    session.execute(
+        "CREATE TABLE boxes (k INT PRIMARY KEY, side INT, half INT AS (coalesce(side, NULL) / 2))"
+    )
+    session.execute("INSERT INTO boxes VALUES (1, 5)")
+    assert error_of(session, "ALTER TABLE boxes ALTER half TYPE DOUBLE USING 1").sqlstate == "42611"
+    session.execute("ALTER TABLE boxes ALTER half TYPE DOUBLE")
+    session.execute("INSERT INTO boxes VALUES (2, 7)")
+    assert rows(session, "FROM boxes ORDER BY k") == [(1, 5, 2.5), (2, 7, 3.5)]
+
+
+def test_a_new_type_replaces_the_collation(session: Session) -> None:
+    session.execute("CREATE TABLE names (k INT PRIMARY KEY, v VARCHAR COLLATE nocase CHECK (v IS NOT NULL))")
+    session.execute("INSERT INTO names VALUES (1, 'A')")
+    session.execute("ALTER TABLE names ALTER v TYPE VARCHAR COLLATE noaccent")
+    assert rows(session, "SELECT v = 'a', v = 'Ä' FROM names") == [(False, True)]
