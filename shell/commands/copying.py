@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.sql.files import kind_of_file
 from duckraft.engine.sql.lexer import Kind, Lexeme, significant
 from duckraft.engine.types import Column, quote_identifier, quote_string
 
@@ -34,6 +36,8 @@ _CHARACTERS_AT_ONCE = 1 << 20
 """Each takes twelve bytes at most on the way, and a server takes lines of 16 MB."""
 _INPUT = "/dev/stdin"
 _NO_TABLE = "42P01"
+_UNNAMED = re.compile(r"column\d+")
+"""What DuckDB calls a column that no header names."""
 _STREAMS = ("|", _INPUT)
 
 
@@ -195,24 +199,37 @@ def _insert_values(
     return sum(run_many(session, insert, rows) for rows in file.rows(columns, _ROWS_AT_ONCE))
 
 
-def _make_table(shell: Interpreter, table: str, path: str) -> None:
-    """Make a table with the columns of a file."""
+def _columns_of(file: str) -> list[Column]:
     from ..local_rows import LocalFile
 
-    columns = LocalFile(str(Path(path).expanduser())).columns()
-    defined = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
-    shell.execute(f"CREATE TABLE {table} ({defined})")
+    return LocalFile(str(Path(file).expanduser())).columns()
+
+
+def _is_header(found: Sequence[Column], columns: Sequence[Column]) -> bool:
+    """Whether the columns that were found in a CSV file are named by its first line, and are those of a table."""
+    names = {column.name.lower() for column in found if not _UNNAMED.fullmatch(column.name)}
+    return bool(names) and names <= {column.name.lower() for column in columns}
 
 
 def _import(shell: Interpreter, words: list[str]) -> None:
     file, table = words
+    is_csv = kind_of_file(file) == "csv" and not file.startswith("|")
+    found: Sequence[Column] = ()
     try:
-        shell.query(f"FROM {table} LIMIT 0")
+        with closing(shell.session.execute(f"FROM {table} LIMIT 0")) as result:
+            columns: Sequence[Column] = result.columns
     except Error as error:
         if error.sqlstate != _NO_TABLE or file.startswith("|"):
             raise
-        _make_table(shell, table, file)
-    _copy(shell, [f"{table} FROM {quote_string(file)}"])
+        columns = found = _columns_of(file)
+        defined = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
+        shell.execute(f"CREATE TABLE {table} ({defined})")
+    if is_csv and not found and Path(file).expanduser().is_file():
+        with suppress(Error):  # COPY reports what is wrong with the file.
+            found = _columns_of(file)
+    # Left to itself, COPY takes a header with an empty field for a row.
+    header = " (HEADER)" if is_csv and _is_header(found, columns) else ""
+    _copy(shell, [f"{table} FROM {quote_string(file)}{header}"])
 
 
 COMMANDS = (

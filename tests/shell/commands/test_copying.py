@@ -108,6 +108,19 @@ def test_import_makes_a_table_that_is_not_there(shell: Interpreter, tmp_path: Pa
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("text", "row"),
+    [("id,name,\n1,Ada,\n", (1, "Ada", None)), ("a,b,\nx,y,\n", ("x", "y", None)), ("1,2,\n", (1, 2, None))],
+)
+def test_import_of_lines_that_end_with_the_separator(
+    shell: Interpreter, tmp_path: Path, text: str, row: tuple[object, ...]
+) -> None:
+    (tmp_path / "ends.csv").write_text(text)
+    shell.run_text(f".import {tmp_path}/ends.csv ends\n" * 2)
+    assert shell.query("FROM ends") == [row, row]
+
+
+@pytest.mark.slow
 def test_values_arrive_as_they_were(shell: Interpreter, tmp_path: Path) -> None:
     file = tmp_path / "odd.parquet"
     odd = (
