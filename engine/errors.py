@@ -9,7 +9,10 @@ Leaves to others: turning DuckDB's exceptions into these (`storage/duck.py`), pr
 
 from __future__ import annotations
 
-from typing import Literal
+import builtins
+import os
+import sys
+from typing import Literal, TypeGuard
 
 from .lazy import dataclass
 
@@ -235,6 +238,37 @@ class LeaseExpiredError(OperationalError):
     """A lease in the coordination store is over, and with it all that was held by it."""
 
     sqlstate = "55000"
+
+
+def as_error(error: Exception) -> Error:
+    """What a user is told about any exception. Of one that nobody foresaw, DUCKRAFT_DEBUG=1 adds the traceback."""
+    if isinstance(error, Error):
+        return error
+    if isinstance(error, RecursionError):
+        return ProgrammingError("the statement nests too deep", sqlstate="54001")
+    detail = None
+    if os.environ.get("DUCKRAFT_DEBUG"):
+        import traceback
+
+        detail = "".join(traceback.format_exception(error))
+    return InternalError(
+        f"{type(error).__name__}: {error}",
+        detail=detail,
+        hint="This is a bug in duckraft. Please report it with what DUCKRAFT_DEBUG=1 prints.",
+    )
+
+
+def is_bug(error: BaseException) -> TypeGuard[Exception]:
+    """Whether an exception that leaves the engine is a defect of it.
+
+    What the system, a warning filter or a class of the program itself raises, as from a signal handler, is none.
+    """
+    if not isinstance(error, Exception) or isinstance(
+        error, (OSError, MemoryError, ImportError, builtins.Warning)
+    ):
+        return False
+    package = type(error).__module__.partition(".")[0]
+    return package in sys.stdlib_module_names or package in ("_duckdb", "numpy", "pyarrow", "sqlglot")
 
 
 def invariant(condition: object, message: str) -> None:

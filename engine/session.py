@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from . import forking
 from .access.masking import masked
-from .errors import InterfaceError, Notice, QueryCanceledError
+from .errors import InterfaceError, Notice, QueryCanceledError, as_error, is_bug
 from .gateway.access_control import EMBEDDED
 from .gateway.own_settings import OWN
 from .gateway.sessions import Client
@@ -163,6 +163,8 @@ class Session:
             self.context.notices.clear()
             execution.fail(error)
             running.end()
+            if is_bug(error) and self.client.protocol == EMBEDDED and not self.client.node:
+                raise as_error(error) from error  # A server logs it first.
             raise
         finally:
             self.context.wants_arrow = None

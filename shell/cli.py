@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, as_error
 from duckraft.engine.version import __version__
 
 from . import exit_codes
 from .formats import ALIASES, BINARY_FORMATS, FORMATS
 from .formats.theme import THEMES
-from .messages import bug_report, choose_colour, describe
+from .messages import choose_colour, describe
 from .place import place_of
 from .running import no_garbage_collection, orderly_termination
 from .settings import Settings
@@ -353,6 +353,6 @@ def main() -> None:
         asked = os.environ.get("_DUCKRAFT_COMPLETE")
         code = run(sys.argv[1:]) if asked is None else _complete(asked)
     except Exception as error:
-        click.echo(describe(bug_report(error)), err=True)
+        click.echo(describe(as_error(error)), err=True)
         code = exit_codes.BUG
     sys.exit(code)

@@ -15,14 +15,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from duckraft.engine.errors import DataError, Error, QueryCanceledError
+from duckraft.engine.errors import DataError, Error, QueryCanceledError, as_error
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.split import split_script
 from duckraft.engine.types import Column, Row
 
 from . import exit_codes, reconnecting
 from .exceptions import CommandError, Quit, StopScript
-from .messages import bug_report, describe_os_error
+from .messages import describe_os_error
 from .output import Output
 from .reconnecting import Belongings
 from .running import run_cancellable
@@ -208,7 +208,7 @@ class Interpreter:
         except (Quit, StopScript):
             raise
         except Exception as error:
-            self._tell(bug_report(error), place)
+            self._tell(as_error(error), place)
             self._failed(exit_codes.SQL_ERROR)
 
     def _run_statements(self, statement: Statement) -> None:

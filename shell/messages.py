@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable
 from typing import TextIO
 
-from duckraft.engine.errors import Error, InternalError, Notice
+from duckraft.engine.errors import Error, Notice
 from duckraft.engine.lazy import regex
 
 from .formats.theme import THEMES, Theme
@@ -48,20 +48,6 @@ def visible(text: str) -> str:
     from .formats.cells import show_controls
 
     return _PARTS_OF_LINES.sub(lambda part: show_controls(part[0]), text)
-
-
-def bug_report(error: Exception) -> InternalError:
-    """What a user is told about an exception that nobody foresaw. DUCKRAFT_DEBUG=1 adds where it comes from."""
-    detail = None
-    if os.environ.get("DUCKRAFT_DEBUG"):
-        import traceback
-
-        detail = "".join(traceback.format_exception(error))
-    return InternalError(
-        f"{type(error).__name__}: {error}",
-        detail=detail,
-        hint="This is a bug in duckraft. Please report it with what DUCKRAFT_DEBUG=1 prints.",
-    )
 
 
 def describe_os_error(error: Exception) -> str:

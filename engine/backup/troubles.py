@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ..errors import Error, InternalError
+from ..errors import Error, as_error
 
 log = logging.getLogger("duckraft.archive")
 
@@ -30,7 +30,7 @@ class Troubles:
         try:
             yield
         except Exception as error:
-            failure = error if isinstance(error, Error) else InternalError(f"{type(error).__name__}: {error}")
+            failure = as_error(error)
             if work not in self._errors:
                 log.warning("archive (%s): %s", work, failure.message, exc_info=failure is not error)
             self._errors[work] = failure

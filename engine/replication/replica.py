@@ -18,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from ..catalog.model import Catalog
-from ..errors import Error, InternalError, LockTimeoutError, QueryCanceledError
+from ..errors import Error, LockTimeoutError, QueryCanceledError, as_error
 from ..gateway.checksum_runs import ChecksumRuns
 from ..gateway.gateway import Gateway
 from ..gateway.showing import show_change
@@ -174,7 +174,7 @@ class Replica:
         except Exception as error:
             if self._closing.is_set():
                 return  # Such as for want of room on the disk. What is not applied is in the log.
-            failure = error if isinstance(error, Error) else InternalError(f"{type(error).__name__}: {error}")
+            failure = as_error(error)
             log.error("the replica cannot go on: %s", failure.message, exc_info=failure is not error)
             self._step_down()
             self._on_failure(failure)

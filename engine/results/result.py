@@ -17,7 +17,15 @@ from operator import length_hint
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from ..errors import Error, InterfaceError, InternalError, ProgrammingError, QueryCanceledError
+from ..errors import (
+    Error,
+    InterfaceError,
+    InternalError,
+    ProgrammingError,
+    QueryCanceledError,
+    as_error,
+    is_bug,
+)
 from ..sql.sequences import draws
 from ..storage import duck
 from ..types import Column, Row
@@ -378,13 +386,22 @@ class Result:
             if self._before_rows is not None:
                 self._before_rows()
         except Error as error:
-            if self.execution is not None:
-                self.execution.fail(error)
-            self._end()
-            if self.on_error is not None:
-                self.on_error(error)
+            self._fail(error)
             raise
+        except Exception as error:
+            if not is_bug(error):
+                raise
+            raise self._fail(as_error(error)) from error
         return found
+
+    def _fail(self, error: Error) -> Error:
+        """No more rows come, because of this error, which is returned."""
+        if self.execution is not None:
+            self.execution.fail(error)
+        self._end()
+        if self.on_error is not None:
+            self.on_error(error)
+        return error
 
     def _for_arrow(self, batch_rows: int, *, is_whole: bool = False) -> ArrowRows:
         """The rows that are left, which come as Arrow from now on. is_whole: all are kept. Raises errors.Error."""

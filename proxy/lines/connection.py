@@ -20,6 +20,7 @@ from duckraft.engine.errors import (
     OperationalError,
     ProgrammingError,
     QueryCanceledError,
+    as_error,
 )
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.lazy import dataclass
@@ -414,12 +415,10 @@ class LinesConnection(Connection[Message]):
             raise
         except Error as error:
             self._fail(request, _moved(error, base))
-        except RecursionError:
-            self._fail(request, ProgrammingError("the statement nests too deep", sqlstate="54001"))
         except Exception as error:
-            log.exception("while running a statement")
-            hint = "This is a bug in duckraft. Please report it."
-            self._fail(request, InternalError(f"{type(error).__name__}: {error}", hint=hint))
+            if not isinstance(error, RecursionError):
+                log.exception("while running a statement")
+            self._fail(request, as_error(error))
         finally:
             self._is_subscribed = False
             with self._jobs_lock:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 
-from duckraft.engine.errors import Error, InternalError, ProgrammingError, QueryCanceledError
+from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError, as_error
 
 from .wire import ErrorResponse
 
@@ -37,12 +37,9 @@ _OTHER_KIND = "Invalid Input"
 
 def error_response(error: Exception) -> ErrorResponse:
     """What tells a client of an error. One that is not ours is a bug, and is logged."""
-    if isinstance(error, RecursionError):
-        error = ProgrammingError("the statement nests too deep", sqlstate="54001")
-    elif not isinstance(error, Error):
+    if not isinstance(error, (Error, RecursionError)):
         log.error("while answering a request", exc_info=error)
-        hint = "This is a bug in duckraft. Please report it."
-        error = InternalError(f"{type(error).__name__}: {error}", hint=hint)
+    error = as_error(error)
     state = error.sqlstate
     lines = [error.message]
     lines += [f"DETAIL: {error.detail}"] if error.detail else []

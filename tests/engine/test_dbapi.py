@@ -370,3 +370,30 @@ def test_of_several_statements_the_last_takes_the_parameters_and_an_error_has_it
             connection.execute(sql)
         assert raised.value.position == sql.index("nosuch") + 1
         assert connection.execute("SELECT count(*) FROM t").fetchall() == [(2,)]
+
+
+class DeadlineError(Exception):
+    """What a program's own signal handler might raise."""
+
+
+@pytest.mark.parametrize(
+    "where", ["duckraft.engine.running.dispatch.run", "duckraft.engine.storage.duck.guarded"]
+)
+def test_an_internal_exception_is_an_internal_error(where: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    raised: list[Exception] = [DeadlineError(), IndexError("out of range")]
+
+    def fail(*_: object) -> None:
+        raise raised.pop()
+
+    is_in_fetch = where.endswith("guarded")
+    with duckraft.connect(shards=1, threads=1) as connection:
+        for expected in (duckraft.InternalError, DeadlineError):
+            with monkeypatch.context() as patch:
+                if is_in_fetch:
+                    connection.execute("FROM range(100000)")
+                patch.setattr(where, fail)
+                with pytest.raises(expected) as caught:
+                    connection.fetchall() if is_in_fetch else connection.duplicate().execute("SELECT 1")
+            if expected is duckraft.InternalError:
+                assert (caught.value.sqlstate, type(caught.value.__cause__)) == ("XX000", IndexError)
+        assert connection.execute("SELECT 2").fetchall() == [(2,)]

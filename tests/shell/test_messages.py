@@ -6,8 +6,8 @@ import io
 
 import pytest
 
-from duckraft.engine.errors import Error
-from duckraft.shell.messages import bug_report, coloured, describe, describe_os_error
+from duckraft.engine.errors import Error, as_error
+from duckraft.shell.messages import coloured, describe, describe_os_error
 
 
 class Terminal(io.StringIO):
@@ -69,10 +69,10 @@ def test_a_file_error_names_the_file() -> None:
 
 def test_a_bug_shows_where_it_is_only_when_asked(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("DUCKRAFT_DEBUG", raising=False)
-    assert bug_report(KeyError("x")).detail is None
-    assert bug_report(KeyError("x")).sqlstate == "XX000"
+    assert as_error(KeyError("x")).detail is None
+    assert as_error(KeyError("x")).sqlstate == "XX000"
     monkeypatch.setenv("DUCKRAFT_DEBUG", "1")
-    assert "KeyError" in str(bug_report(KeyError("x")).detail)
+    assert "KeyError" in str(as_error(KeyError("x")).detail)
 
 
 def test_control_characters_are_shown_and_not_obeyed() -> None:

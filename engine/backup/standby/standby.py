@@ -23,7 +23,7 @@ from ...archive.changes import Change, Changes
 from ...archive.objects import Objects
 from ...archive.timeline import Timeline, timelines
 from ...catalog.standby import Place, Source, no_standby
-from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError
+from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError, as_error
 from ...forking import stays_here
 from ...gateway.gateway import Gateway
 from ...gateway.standby import StandbyStatus
@@ -177,7 +177,7 @@ class Standby:
         try:
             self._follow(source)
         except Exception as error:  # A fault of ours must show, and not end the thread unnoticed.
-            failure = error if isinstance(error, Error) else InternalError(f"{type(error).__name__}: {error}")
+            failure = as_error(error)
             self._stop_reading()
             is_new = self._last.error is None or self._last.error.message != failure.message
             if is_new and self._is_primary() and self._gateway.catalog.standby and not self._is_closed:

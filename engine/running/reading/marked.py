@@ -20,7 +20,7 @@ from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...errors import Error, InternalError, OperationalError
+from ...errors import Error, OperationalError, as_error
 from ...lazy import dataclass
 from ...shards.looking import look
 from ...shards.names import use_shard
@@ -154,7 +154,7 @@ class MarkedSnapshots:
         except Error as error:
             found.error = error
         except Exception as error:
-            found.error = InternalError(f"{type(error).__name__}: {error}")
+            found.error = as_error(error)
         found.taken.set()
 
     # On the nodes that help
@@ -313,6 +313,6 @@ class _Part:
         except Error as error:
             self._error = error
         except Exception as error:
-            self._error = InternalError(f"{type(error).__name__}: {error}")
+            self._error = as_error(error)
         finally:
             self._channel.done()

@@ -9,6 +9,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.errors import InternalError
 from duckraft.engine.running.changing import load
 from duckraft.engine.session import Session
 from duckraft.engine.storage import views
@@ -82,7 +83,7 @@ def test_an_unforeseen_fault_in_a_writer_is_raised_and_undone(
 
     with monkeypatch.context() as patch:
         patch.setattr(load, "_arriving", broken)
-        with pytest.raises(RuntimeError, match="out of luck"):
+        with pytest.raises(InternalError, match="out of luck"):
             session.execute("INSERT INTO t SELECT range FROM range(10)")
     assert rows(session, "SELECT count(*) FROM t") == [(0,)]
 
