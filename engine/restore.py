@@ -31,6 +31,7 @@ from .running.opening import open_gateway
 from .running.resharding.runner import Runners
 from .session import Session
 from .sql.moments import moment_us
+from .storage import interruption
 from .types import quote_string
 
 _TRANSACTION = re.compile(r"[0-9a-f]{16}-[0-9a-f]{4}-[0-9a-f]{8}")
@@ -79,7 +80,7 @@ def restore(
             threads=threads,
             memory_limit=memory_limit,
         )
-    objects = Objects.open(os.fspath(archive), key)
+    objects = Objects.open(os.fspath(archive), key).patient(interruption.check)
     transaction = before if to is None else to if _TRANSACTION.fullmatch(str(to)) else None
     if transaction is not None:
         found, position = position_of(objects, str(transaction), timeline)

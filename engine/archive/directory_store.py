@@ -67,7 +67,7 @@ class DirectoryStore:
             self._check_is_there()
             return None
 
-    def names(self, folder: str, after: str) -> list[str]:
+    def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:  # noqa: ARG002  (all are)
         names: list[str] = []
         with self._failing("cannot list", folder):
             with suppress(FileNotFoundError, NotADirectoryError), os.scandir(self._root / folder) as entries:

@@ -25,7 +25,7 @@ SILENCE_MIN_US = 24 * HOUR_US
 _EXPIRED = "expired"
 """An object in a timeline that is being removed. Tells whose it was when the manifests no longer do."""
 
-_UNREADABLE = ("XX001", "F0000", "58P01")
+_UNREADABLE = ("55000", "XX001", "F0000", "58P01")
 
 
 def expire(timeline: Timeline, retention_s: float, now_us: int) -> None:

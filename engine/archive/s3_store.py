@@ -1,7 +1,8 @@
 """A bucket of S3, or of what speaks like it, as the store of an archive: `s3://bucket/prefix?endpoint=URL&region=NAME`.
 
-Promises: no request waits for ever. Credentials are found as by Amazon's tools, in the environment, their files or the
-machine's role, and anew after they were refused; they are never in the location or in a message.
+Promises: no request waits for ever, and an error that may pass is `retryable`. An object may be larger than one PUT.
+Credentials are found as by Amazon's tools, in the environment, their files or the machine's role, and anew after they
+were refused; they are never in the location or in a message.
 Leaves to others: the bucket, which must exist; the protocol (botocore); what is in the objects (`objects.py`).
 """
 
@@ -12,7 +13,7 @@ import hashlib
 import re
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib.util import find_spec
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
@@ -24,7 +25,13 @@ from .directory_store import MARK
 CONNECT_TIMEOUT_S = 5.0
 SILENCE_TIMEOUT_S = 20.0
 ATTEMPTS = 3
+PART_BYTES = 64 << 20
+"""Larger objects are uploaded in parts of this size. Amazon takes 5 GB in one PUT, and 10,000 parts."""
 _CONNECTIONS = 16
+_COLD = {"GLACIER", "DEEP_ARCHIVE"}
+"""Storage classes whose objects are listed, but cannot be read before they are restored."""
+_TRANSIENT_STATUSES = {408, 429, 500, 502, 503, 504}
+_ADDRESSING_STYLES = ("path", "virtual")
 _DELETED_AT_ONCE = 1000
 _FULL = {"QuotaExceeded", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded"}
 _CREDENTIALS_HINT = (
@@ -35,12 +42,13 @@ _CREDENTIALS_HINT = (
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """The parts of a location. prefix: without a slash at either end. endpoint, region: "" for the usual ones."""
+    """The parts of a location. prefix: without a slash at either end. The others: "" for botocore's choice."""
 
     bucket: str
     prefix: str
     endpoint: str
     region: str
+    addressing: str = ""
 
     @classmethod
     def parse(cls, location: str) -> Address:
@@ -49,8 +57,12 @@ class Address:
         bucket, _, prefix = path.rstrip("/").partition("/")
         pairs = parse_qsl(query, keep_blank_values=True)
         options = dict(pairs)
-        if "@" in location or options.keys() - {"endpoint", "region"} or len(options) < len(pairs):
-            raise _wrong("takes the options endpoint and region, each once, and no credentials")
+        if (
+            "@" in location
+            or options.keys() - {"endpoint", "region", "addressing"}
+            or len(options) < len(pairs)
+        ):
+            raise _wrong("takes the options endpoint, region and addressing, each once, and no credentials")
         if not re.fullmatch(r"[\w.-]{3,255}", bucket, re.ASCII):
             raise _wrong("begins with the name of a bucket")
         if prefix and not all(name.strip(".") and name.isprintable() for name in prefix.split("/")):
@@ -59,10 +71,13 @@ class Address:
             raise _wrong("has an endpoint like https://host or http://host:port")
         if "region" in options and not re.fullmatch(r"[A-Za-z0-9-]{1,63}", options["region"]):
             raise _wrong("has a region like eu-west-1")
-        return cls(bucket, prefix, options.get("endpoint", "").rstrip("/"), options.get("region", ""))
+        if "addressing" in options and options["addressing"] not in _ADDRESSING_STYLES:
+            raise _wrong("has addressing=path or addressing=virtual")
+        endpoint = options.get("endpoint", "").rstrip("/")
+        return cls(bucket, prefix, endpoint, options.get("region", ""), options.get("addressing", ""))
 
     def __str__(self) -> str:
-        options = {"endpoint": self.endpoint, "region": self.region}
+        options = {"endpoint": self.endpoint, "region": self.region, "addressing": self.addressing}
         query = "&".join(f"{name}={value}" for name, value in options.items() if value)
         return f"s3://{self.bucket}/{self.prefix}".rstrip("/") + (query and f"?{query}")
 
@@ -98,17 +113,18 @@ class S3Store:
         self._prefix = address.prefix and f"{address.prefix}/"
         self._lock = threading.Lock()
         self._client: Any = None
+        self._was_reached = False
 
     def create(self) -> None:
         self.write(MARK, b"")
 
     def write(self, key: str, content: bytes) -> None:
-        # Of the checksums by which a store refuses what was damaged on the way, this is the one that all of them know.
-        md5 = base64.b64encode(hashlib.md5(content, usedforsecurity=False).digest()).decode()
+        target = {"Bucket": self._address.bucket, "Key": self._prefix + key}
         with self._asking(f'write "{key}" to') as client:
-            client.put_object(
-                Bucket=self._address.bucket, Key=self._prefix + key, Body=content, ContentMD5=md5
-            )
+            if len(content) <= PART_BYTES:
+                client.put_object(**target, **_body(content))
+            else:
+                _upload_in_parts(client, target, content)
 
     def read(self, key: str) -> bytes | None:
         with self._asking(f'read "{key}" from') as client:
@@ -116,18 +132,22 @@ class S3Store:
                 answer = client.get_object(Bucket=self._address.bucket, Key=self._prefix + key)
             except client.exceptions.NoSuchKey:
                 return None
+            self._was_reached = True
             with answer["Body"]:
                 content: bytes = answer["Body"].read()
             return content
 
-    def names(self, folder: str, after: str) -> list[str]:
+    def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:
         prefix = self._prefix + (folder and f"{folder}/")
         start = {"StartAfter": prefix + after} if after else {}
         keys: list[str] = []
         with self._asking(f'list "{folder}" in' if folder else "list") as client:
             pages = client.get_paginator("list_objects_v2")
             for page in pages.paginate(Bucket=self._address.bucket, Prefix=prefix, Delimiter="/", **start):
-                keys += [each["Key"] for each in page.get("Contents", ())]
+                found = page.get("Contents", ())
+                keys += [
+                    each["Key"] for each in found if not (readable and each.get("StorageClass") in _COLD)
+                ]
                 keys += [each["Prefix"] for each in page.get("CommonPrefixes", ())]
         names = (key.removeprefix(prefix).rstrip("/") for key in keys)
         return [name for name in names if name > after and (folder or name != MARK)]
@@ -154,13 +174,51 @@ class S3Store:
             with self._lock:
                 client = self._client = self._client or _connect(self._address)
             yield client
+            self._was_reached = True
         except Exception as error:  # Those of botocore, of urllib3, and of whatever provides credentials.
             sqlstate, reason, hint = _explain(error)
             if sqlstate == "42501":
                 self._client = None
             raise OperationalError(
-                f'cannot {what} the archive "{self.location}": {reason}', sqlstate=sqlstate, hint=hint
+                f'cannot {what} the archive "{self.location}": {reason}',
+                sqlstate=sqlstate,
+                hint=hint,
+                retryable=sqlstate == "58030" and self._is_transient(error),
             ) from None
+
+    def _is_transient(self, error: Exception) -> bool:
+        """Whether the same request may succeed later. A store that has never answered is taken for a wrong address."""
+        from botocore.exceptions import ClientError
+
+        if not isinstance(error, ClientError):
+            return self._was_reached
+        status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode")
+        return (
+            status in _TRANSIENT_STATUSES or error.response.get("Error", {}).get("Code") == "RequestTimeout"
+        )
+
+
+def _body(content: bytes) -> dict[str, Any]:
+    # Of the checksums by which a store refuses what was damaged on the way, this is the one that all of them know.
+    md5 = hashlib.md5(content, usedforsecurity=False).digest()
+    return {"Body": content, "ContentMD5": base64.b64encode(md5).decode()}
+
+
+def _upload_in_parts(client: Any, target: dict[str, str], content: bytes) -> None:
+    """The object appears when all parts are there. Those of a failed upload are removed: stores charge for them."""
+    upload = {**target, "UploadId": client.create_multipart_upload(**target)["UploadId"]}
+    try:
+        parts = []
+        for number, start in enumerate(range(0, len(content), PART_BYTES), 1):
+            answer = client.upload_part(
+                **upload, PartNumber=number, **_body(content[start : start + PART_BYTES])
+            )
+            parts.append({"PartNumber": number, "ETag": answer["ETag"]})
+        client.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    except BaseException:
+        with suppress(Exception):
+            client.abort_multipart_upload(**upload)
+        raise
 
 
 def _connect(address: Address) -> Any:
@@ -172,7 +230,7 @@ def _connect(address: Address) -> Any:
         read_timeout=SILENCE_TIMEOUT_S,
         retries={"mode": "standard", "total_max_attempts": ATTEMPTS},
         max_pool_connections=_CONNECTIONS,
-        s3={"addressing_style": "path" if address.endpoint else "auto"},
+        s3={"addressing_style": address.addressing} if address.addressing else None,
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
     )
@@ -222,6 +280,12 @@ def _explain_answer(response: dict[str, Any]) -> tuple[str, str, str]:
         return "53100", reason, "Free some space in the store."
     if code == "RequestTimeTooSkewed":
         return "58030", reason, "Set this machine's clock."
+    if code == "InvalidObjectState":
+        return (
+            "55000",
+            f"it is in cold storage ({reason})",
+            "Restore it in the store first, and keep lifecycle rules from moving the archive there.",
+        )
     if status in (401, 403) or code in ("ExpiredToken", "InvalidToken"):
         return "42501", reason, _CREDENTIALS_HINT
     if code == "NoSuchBucket":

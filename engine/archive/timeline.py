@@ -16,7 +16,7 @@ import logging
 import re
 import secrets
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 
@@ -136,6 +136,10 @@ class Timeline:
     objects: Objects
     name: str
 
+    def patient(self, check: Callable[[], None]) -> Timeline:
+        """The same with `Objects.patient`."""
+        return Timeline(self.objects.patient(check), self.name)
+
     def key(self, segment: Segment) -> str:
         """That of a segment's object."""
         return f"{self.name}/{LOG}/{segment.hour}/{segment.name}"
@@ -159,9 +163,11 @@ class Timeline:
         return next(self._undamaged(reversed(self.base_ids())), None)
 
     def pieces_there(self, base: BaseBackup) -> set[Piece]:
-        """Those of a base backup that the store lists. They are not read."""
+        """Those of a base backup that the store lists, and not in cold storage. They are not read."""
         folders = {piece.key.rpartition("/")[0] for piece in base.pieces}
-        keys = {f"{folder}/{name}" for folder in folders for name in self.objects.names(folder)}
+        keys = {
+            f"{folder}/{name}" for folder in folders for name in self.objects.names(folder, readable=True)
+        }
         return {piece for piece in base.pieces if piece.key in keys}
 
     def add_base(self, base: BaseBackup) -> None:
@@ -200,7 +206,11 @@ class Timeline:
             try:
                 yield self.base(id_)
             except OperationalError as error:
-                if error.sqlstate not in ("XX001", "58P01"):  # It may have expired since it was listed.
+                if error.sqlstate not in (
+                    "XX001",
+                    "58P01",
+                    "55000",
+                ):  # It may have expired since it was listed.
                     raise
                 log.warning("a base backup is passed over: %s", error.message)
 

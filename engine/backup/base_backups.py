@@ -17,6 +17,7 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
+from contextvars import copy_context
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO, TypeVar
@@ -66,7 +67,7 @@ class Backup:
         self._gateway = gateway
         self._source = source
         self._shipper = shipper
-        self._timeline = timeline
+        self._timeline = timeline.patient(check)
         self._check = check
         self._id = new_name(source.now_us())
         self._numbers = itertools.count()
@@ -213,11 +214,11 @@ def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
 
 
 def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, None, None]:
-    """What `work` makes of each, in their order. Only a few are in memory at a time."""
+    """What `work` makes of each, in their order. Only a few are in memory at a time; a cancel reaches them all."""
     with ThreadPoolExecutor(_AT_ONCE, "duckraft-archive-piece") as pool:
         under_way: deque[Future[_R]] = deque()
         for item in items:
-            under_way.append(pool.submit(work, item))
+            under_way.append(pool.submit(copy_context().run, work, item))
             if len(under_way) >= _AT_ONCE:
                 yield under_way.popleft().result()
         while under_way:

@@ -20,6 +20,7 @@ from ..coordination.outline import GROUPS_NAME, HOME_NAME, OUTLINE_NAME, GroupOu
 from ..errors import DataError, Error
 from ..gateway.groups import groups_used
 from ..lazy import dataclass
+from ..storage import interruption
 from ..storage.directory import replace_file
 from .outlines import archived_groups, group_location, outlines_from
 from .restoring import LATEST, Restored, Target, choose, new_directory, restore
@@ -145,7 +146,7 @@ class ClusterArchive:
 
     def _objects(self, id_: str) -> Objects:
         location = group_location(self._timeline.objects.location, self._timeline.name, id_)
-        return Objects.open(location, self._key_file)
+        return Objects.open(location, self._key_file).patient(interruption.check)
 
 
 def _end_us(timeline: Timeline, base: BaseBackup) -> int:

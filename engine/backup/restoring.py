@@ -21,6 +21,7 @@ from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..errors import DataError, OperationalError
 from ..lazy import dataclass
+from ..storage import interruption
 from ..storage.directory import SHARDS_NAME, file_error, sync_directory
 from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from .relay import IDLE_S
@@ -127,6 +128,7 @@ def restore(
 
     amend: gives the catalog that it is to have for the one that was restored.
     """
+    timeline = timeline.patient(interruption.check)
     with new_directory(path), Replayed.open(timeline, base, path, threads, memory_limit) as replayed:
         with Changes(timeline, base.start, replayed.gateway.scratch.path) as changes:
             cut = _Cut(changes, base, target)

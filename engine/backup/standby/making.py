@@ -17,6 +17,7 @@ from ...catalog.model import Catalog
 from ...catalog.standby import Place, Source
 from ...coordination.outline import OUTLINE_NAME, Outline
 from ...errors import OperationalError
+from ...storage import interruption
 from ...storage.directory import replace_file
 from ..clusters import Restoration
 from ..outlines import outlines_from
@@ -46,7 +47,7 @@ def make_standby(
     memory_limit: str | None = None,
 ) -> Restoration:
     """Make one of all that an archive has, in a directory that is missing or empty. Raises errors.Error."""
-    objects = Objects.open(location, key_file)
+    objects = Objects.open(location, key_file).patient(interruption.check)
     followed, base = choose(objects, LATEST, timeline)
     source = Source(objects.location, followed.name, str(Path(key_file).absolute()) if key_file else "")
     restore_to = partial(

@@ -36,7 +36,7 @@ class InMemory:
         self.contents, self.deletions = dict(contents or {}), deletions
         self.read, self.write = self.contents.get, self.contents.__setitem__
 
-    def names(self, folder: str, after: str) -> list[str]:
+    def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:
         prefix = folder and f"{folder}/"
         names = {key.removeprefix(prefix).split("/")[0] for key in self.contents if key.startswith(prefix)}
         return [name for name in names if name > after]
