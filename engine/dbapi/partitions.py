@@ -4,8 +4,8 @@
         tables = list(pool.map(Partition.to_arrow_table, parts))
 
 Promises: a part can be pickled, and read as often as wanted until its partitions are closed; it then has the same rows,
-perhaps in another order. A read gives all of them or raises. Where a node is lost, another one that has the shard is
-asked.
+and as a table in the same order. A read gives all of them or raises. Where a node is lost, another one that has the
+shard is asked.
 Leaves to others: what the parts are, and their moment (`running/partitions`); the way to a server (`Reach`).
 """
 
@@ -25,6 +25,7 @@ from ..database import Database
 from ..errors import InterfaceError, OperationalError, QueryCanceledError
 from ..lazy import dataclass
 from ..results.opening import always
+from ..results.sorted_rows import sorted_rows
 from ..sql.partitions import Verb, statement_of
 from ..storage.row_files import RowFiles
 from ..types import Parameters
@@ -98,8 +99,12 @@ class Partition:
         """As `batches`, with the schema."""
         return pa.RecordBatchReader.from_batches(self.schema, self.batches())
 
-    def to_arrow_table(self) -> pa.Table:
-        """All rows. It begins anew at another node if one is lost meanwhile. Raises errors.Error."""
+    def to_arrow_table(self, *, ordered: bool = True) -> pa.Table:
+        """All rows. It begins anew at another node if one is lost meanwhile. Raises errors.Error.
+
+        ordered: in the same order at each read, which costs a sort. Ray relies on that when it retries a task: it skips
+        as many blocks as the failed attempt has delivered.
+        """
         for road in self._roads:
             try:
                 batches = list(road.batches())
@@ -108,7 +113,9 @@ class Partition:
                     raise
             else:
                 break
-        return pa.Table.from_batches(batches, self.schema)
+        table = pa.Table.from_batches(batches, self.schema)
+        is_in_file = self.shard is None and self.group is None  # There it has the order of its query.
+        return sorted_rows(table) if ordered and not is_in_file else table
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         return self.to_arrow_reader().__arrow_c_stream__(requested_schema)

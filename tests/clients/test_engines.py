@@ -16,16 +16,21 @@ from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.serving import serving
 
 ROWS = "SELECT range AS id, range / 4 AS total FROM range(50000)"
+if ENGINE != "PyTorch":  # Its tensors have numbers only.
+    ROWS = '''SELECT id, if(id = 1, 'nan'::DOUBLE, nullif(total, 0)) AS total, [id, NULL] AS list,
+        nullif(id, 2) + (1::BIGINT << 60) AS large, TIMESTAMP '2026-03-29 02:30:00' AS naive,
+        TIMESTAMPTZ '2026-03-29 02:30:00+00' AS zoned FROM (%s)''' % ROWS
 
 
 def copy(connection):
+    connection.execute("SET TimeZone = 'Asia/Tokyo'")
     connection.execute(f"CREATE TABLE orders SHARD BY HASH (id) AS {ROWS}")
-    connection.execute("CREATE TABLE copied (id BIGINT PRIMARY KEY, total DOUBLE)")
+    connection.execute(f"CREATE TABLE copied SHARD BY HASH (id) AS {ROWS} LIMIT 0")
     with connection.partitions("FROM orders") as parts, connection.sink("copied") as sink:
         connection.execute("DELETE FROM orders")
         globals().update(parts=parts, sink=sink)
         exec(RECIPE, globals())
-    same = f"SELECT count(*), count(*) FILTER ((id, total) IN ({ROWS})) FROM copied"
+    same = f"SELECT count(*), (SELECT count(*) FROM (FROM copied INTERSECT {ROWS})) FROM copied"
     print("copied", len(parts), connection.execute(same).fetchall())
 
 
@@ -51,7 +56,9 @@ def test_a_recipe(engine, tmp_path):
         pytest.skip("this system does not let us make a network")
     has_embedded = engine != "PyTorch"  # Its workers are forked.
     script = tmp_path / "recipe.py"
-    script.write_text(f"RECIPE = {RECIPES[engine]!r}\n{BEFORE}{EMBEDDED if has_embedded else ''}")
+    script.write_text(
+        f"ENGINE = {engine!r}\nRECIPE = {RECIPES[engine]!r}\n{BEFORE}{EMBEDDED if has_embedded else ''}"
+    )
     done = run_alone([str(script)], tmp_path, 280)
     told = [line for line in done.stdout.splitlines() if line.startswith("copied")]
     assert told == ["copied 4 [(50000, 50000)]"] * (1 + has_embedded), done.stderr[-4000:]

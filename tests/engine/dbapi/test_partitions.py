@@ -392,3 +392,13 @@ def test_only_who_may_read_gets_parts_and_nobody_else_reads_them():
             assert "secret" not in repr(parts)
             stolen = pickle.loads(pickle.dumps(parts[0]).replace(b"ada", b"bob"))
             assert state_of(stolen.to_arrow_table) == "55000"
+
+
+def test_each_read_as_a_table_has_the_same_order(shared):
+    """Ray resumes a retried task by position, and DuckDB's order of groups and joins depends on its threads."""
+    with shared.partitions("SELECT -u.k AS k, sum(n) FROM u GROUP BY u.k") as parts:
+        keys = parts[0].to_arrow_table()["k"].to_pylist()
+        assert keys == sorted(keys)
+        assert keys == sorted(parts[0].to_arrow_table(ordered=False)["k"].to_pylist())
+    with shared.partitions("SELECT k FROM t ORDER BY k DESC LIMIT 3") as (whole,):
+        assert whole.to_arrow_table()["k"].to_pylist() == [499, 498, 497]
