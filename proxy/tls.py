@@ -51,6 +51,8 @@ def client_context(
     """
     try:
         context = ssl.create_default_context(cafile=authority)
+        # Python 3.13 turns it on. It refuses the CA that `openssl req -x509` makes, which libpq and nodes accept.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         if certificate is not None:
             context.load_cert_chain(certificate, key, password=_no_password)
     except (OSError, ssl.SSLError, _EncryptedKey) as error:

@@ -155,6 +155,9 @@ def sync_directory(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)
+    except OSError as error:
+        if error.errno != errno.EINVAL:  # Some file systems, such as CIFS, have no fsync for directories.
+            raise
     finally:
         os.close(descriptor)
 
@@ -162,6 +165,9 @@ def sync_directory(path: Path) -> None:
 def sync_tree(path: Path) -> None:
     """Make a directory durable with all that is in it. Raises OSError."""
     for entry in (*path.rglob("*"), path):
+        if entry.is_dir():
+            sync_directory(entry)
+            continue
         descriptor = os.open(entry, os.O_RDONLY)
         try:
             os.fsync(descriptor)

@@ -14,9 +14,17 @@ LOWEST, HIGHEST = 20_000, 32_000
 that is down would at some time be connected with itself, and the server could not come back."""
 
 
+def resolved(host: str) -> tuple[socket.AddressFamily, str]:
+    """The family and the address at which to listen for an address or a name; IPv4 if it has both. Raises OSError."""
+    found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    family, *_, place = min(found, key=lambda one: one[0] != socket.AF_INET)
+    return family, host if ":" in host else str(place[0])  # As it was given, an address keeps its zone.
+
+
 def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ()) -> list[int]:
-    """So many different ports on which nobody listens. but: those that somebody will."""
+    """So many different ports on which nobody listens. but: those that somebody will. Raises OSError, too."""
     found: list[int] = []
+    family, address = resolved(host)
     with ExitStack() as held:
         # From anywhere, so that those who look at the same time seldom find the same.
         for port in random.sample(range(LOWEST, HIGHEST), HIGHEST - LOWEST):
@@ -24,9 +32,9 @@ def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ())
                 return found
             if port in but:
                 continue
-            one = held.enter_context(socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET))
+            one = held.enter_context(socket.socket(family))
             try:
-                one.bind((host, port))
+                one.bind((address, port))
             except OSError:
                 one.close()
             else:
@@ -35,11 +43,12 @@ def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ())
 
 
 def is_free(port: int, host: str) -> bool:
-    """Whether nobody listens there, so that a server could."""
-    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as one:
+    """Whether nobody listens there, so that a server could. Raises OSError for a name without an address."""
+    family, address = resolved(host)
+    with socket.socket(family) as one:
         one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            one.bind((host, port))
+            one.bind((address, port))
         except OSError:
             return False
     return True

@@ -1,4 +1,4 @@
-"""Certificates for tests, signed by themselves."""
+"""Certificates for tests, signed by themselves or by each other."""
 
 from __future__ import annotations
 
@@ -7,8 +7,13 @@ from ipaddress import ip_address
 from pathlib import Path
 
 
-def make_certificate(directory: Path, age_days: float = 1, left_days: float = 1) -> tuple[Path, Path]:
-    """A certificate for `localhost` and 127.0.0.1, and its key: two PEM files in this directory."""
+def make_certificate(
+    directory: Path, age_days: float = 1, left_days: float = 1, authority: tuple[Path, Path] | None = None
+) -> tuple[Path, Path]:
+    """A certificate for `localhost` and 127.0.0.1, and its key: two PEM files in this directory.
+
+    authority: what an earlier call has returned, to sign it.
+    """
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
@@ -16,11 +21,15 @@ def make_certificate(directory: Path, age_days: float = 1, left_days: float = 1)
 
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "localhost")])
+    issuer, signer = name, key
+    if authority is not None:
+        name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "server")])
+        signer = serialization.load_pem_private_key(authority[1].read_bytes(), None)
     now = datetime.now(UTC)
     certificate = (
         x509.CertificateBuilder()
         .subject_name(name)
-        .issuer_name(name)
+        .issuer_name(issuer)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - timedelta(days=age_days))
@@ -30,7 +39,7 @@ def make_certificate(directory: Path, age_days: float = 1, left_days: float = 1)
             critical=False,
         )
         .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-        .sign(key, hashes.SHA256())
+        .sign(signer, hashes.SHA256())
     )
     certificate_file, key_file = directory / "certificate.pem", directory / "key.pem"
     certificate_file.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))

@@ -19,6 +19,7 @@ from functools import partial
 from duckraft.engine.errors import Error, OperationalError
 
 from ...server import Address
+from ..ports import resolved
 
 PENDING_MAX = 200
 _BACKLOG = 128
@@ -42,8 +43,8 @@ class Listener:
         self._told: dict[tuple[str, str], float] = {}
         """Who was refused why, and when that was logged."""
         try:
-            family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
-            self._socket = socket.create_server((address.host, address.port), family=family, backlog=_BACKLOG)
+            family, host = resolved(address.host)
+            self._socket = socket.create_server((host, address.port), family=family, backlog=_BACKLOG)
         except OSError as error:
             raise OperationalError(
                 f"cannot listen for other nodes on {address}: {error.strerror or error}",

@@ -304,3 +304,22 @@ def test_syncing_a_directory_gives_its_descriptor_back(
 
 def test_an_error_without_a_number_keeps_its_text() -> None:
     assert file_error(OSError("odd"), "cannot read").message == "cannot read: odd"
+
+
+@pytest.mark.parametrize("sync", [sync_directory, directory_module.sync_tree])
+def test_a_file_system_need_not_have_an_fsync_for_directories(
+    sync: Callable[[Path], None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(number: int) -> None:
+        def fsync(descriptor: int) -> None:
+            if stat.S_ISDIR(os.fstat(descriptor).st_mode):
+                raise OSError(number, os.strerror(number))
+
+        monkeypatch.setattr(os, "fsync", fsync)
+
+    (tmp_path / "inner").mkdir()
+    refuse(errno.EINVAL)
+    sync(tmp_path)
+    refuse(errno.EIO)
+    with pytest.raises(OSError, match="Input/output"):
+        sync(tmp_path)

@@ -10,6 +10,7 @@ import pytest
 from duckraft.proxy.node.links import links
 from duckraft.proxy.node.links.frames import Kind, frame
 from duckraft.proxy.node.links.listening import PENDING_MAX
+from duckraft.proxy.node.ports import free_ports, is_free
 from duckraft.proxy.server import Address
 
 from .nodes import ANY_PORT, CREDENTIALS, PATIENCE_S, identity
@@ -64,3 +65,21 @@ def test_a_stranger_is_refused_and_logged_once(
                     while stranger.recv(1000):
                         pass
     assert len([line for line in caplog.messages if message in line]) == 1
+
+
+def test_a_name_may_have_only_an_ipv6_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("this machine has no IPv6")
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(
+        socket,
+        "getaddrinfo",
+        lambda host, *rest, **named: resolve("::1" if host == "localhost" else host, *rest, **named),
+    )
+    (port,) = free_ports(1, "localhost")
+    assert is_free(port, "localhost")
+    with links.Links(identity(1), CREDENTIALS) as node:
+        assert node.listen(Address("localhost", port)) == Address("localhost", port)
+        call(Address("::1", port)).close()
