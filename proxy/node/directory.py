@@ -157,6 +157,11 @@ def is_of_member(path: Path) -> bool:
         return False
 
 
+def cluster_of(path: Path, name: str) -> str:
+    """The id of the cluster to which the node of a directory belongs. Raises OperationalError."""
+    return _read(path, name)[0].cluster
+
+
 def was_removed(path: Path) -> bool:
     """Whether a directory is that of a node that was removed from its cluster, and knows it."""
     return (path / _REMOVED).exists()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import field
 from pathlib import Path
 
@@ -62,9 +62,10 @@ class NodeOptions:
     """What a node is started with.
 
     group_program: the command that runs a node of a group beside this one, as `groups/child.py` says; none: this node
-    knows no groups.
+    knows no groups. processes: in the process of a group, how many processes its node has now.
     """
 
     member: MemberOptions
     clients: ClientOptions = field(default_factory=ClientOptions)
     group_program: tuple[str, ...] = ()
+    processes: Callable[[], int] | None = None

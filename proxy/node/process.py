@@ -38,6 +38,7 @@ from .groups.upkeep import Home
 from .groups.warming import warm_up
 from .links.links import Links
 from .member import ClusterMember, set_files_aside
+from .memory_share import MemoryShare
 from .options import NodeOptions
 from .repeating import Repeating
 from .sessions import NodeSessions
@@ -45,6 +46,7 @@ from .sessions import NodeSessions
 _HAND_OVER_S = 2.0
 _ROOM_S = 10.0
 _SPREAD_S = 1.0
+_MEMORY_S = 0.5
 _TASKS_S = 0.1
 """How soon a node that has become the primary goes on with tasks: statements may wait at a fence of one."""
 _GROUP_REST_S = 0.2
@@ -112,16 +114,21 @@ def _run(options: NodeOptions, announce: Announce) -> None:
         duties = _take_up(member, sessions[0])
         running.callback(duties.close)
         told[0].know(member.data.replica, duties)
+        processes = options.processes
         if options.group_program:
             spreading = Spreading(member.data.database, member.coordination.store)
             groups = _groups(member, options, duties, spreading)
             running.callback(groups.close)
+            processes = groups.processes
             member.data.replica.gateway.groups = groups
             running.callback(Settling(member.data.database).close)
             running.callback(
                 ClusterArchiving(member.data.replica.gateway, groups, lambda: duties.state.texts).close
             )
             running.callback(Repeating("restored groups", spreading.look, _SPREAD_S).close)
+        if processes is not None:
+            share = MemoryShare(member.data.replica.gateway, processes)
+            running.callback(Repeating("memory share", share.adjust, _MEMORY_S).close)
         if options.member.cluster is None:
             running.callback(lambda: member.data.database.gateway.close_tasks())
             running.callback(Repeating("tasks", member.data.database.resume_tasks, _TASKS_S).close)

@@ -22,7 +22,6 @@ from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 
 from .. import exit_codes
 from ..messages import describe, print_table, visible
-from .grouping import form_groups
 from .local import LocalNode, find_node, find_nodes, make_nodes, wait_until_they_serve
 from .probe import ask
 from .processes import ProcessState
@@ -125,7 +124,11 @@ def _up(
     wait_until_they_serve(found, _STARTED_S if source is None else math.inf)
     removed = [node for node in found if node.was_removed]
     found = [node for node in found if node not in removed]
-    groups = [] if replicas is None else form_groups(found, replicas, _STARTED_S)
+    groups = []
+    if replicas is not None:
+        from .grouping import form_groups  # Late, since it takes long.
+
+        groups = form_groups(found, replicas, _STARTED_S)
     count = "1 node serves" if len(found) == 1 else f"{len(found)} nodes serve"
     print(f"{count} after {time.monotonic() - started_at:.1f} s. Connect to any of them:")
     print_table((node.name, _psql(node.settings), _duckraft(node.settings)) for node in found)

@@ -1,5 +1,6 @@
 """`duckraft cluster up --replicas`: has the nodes of a cluster form groups, and waits until these are complete.
 
+Promises: it needs no user's password: it connects as nodes do, by the cluster's secret.
 Leaves to others: which nodes form which group (`duckraft.proxy.node.groups.upkeep`).
 """
 
@@ -7,26 +8,57 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import closing
 
+from duckraft.engine.coordination.groups import Group
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.types import Row
+from duckraft.proxy.node.directory import cluster_of
+from duckraft.proxy.node.groups.guest import Guest
+from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
+from duckraft.proxy.node.secret import read_secret
 
+from .configuration import node_options
 from .local import LocalNode
-from .probe import ask
 
-_ANSWER_S = 5.0
 _LOOK_S = 0.1
 _GROUPS = "SELECT group_name, nodes, primary_node, present_nodes FROM duckraft.groups"
 
 
 def form_groups(nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
-    """Have so many nodes keep each shard; the groups, for people. Raises OperationalError."""
-    address = next((address for node in nodes for address in node.settings.get("lines", ())), None)
-    if address is None:
-        raise OperationalError("no node has an address of the line protocol, by which it could be told")
-    ask(address, f"SET CLUSTER replicas = {replicas}", _ANSWER_S)
-    deadline = time.monotonic() + timeout_s
+    """Have so many nodes keep each shard; the groups, for people. Raises errors.Error."""
+    with closing(_guest(nodes)) as guest:
+        return _form(guest, nodes, replicas, timeout_s)
+
+
+def _guest(nodes: Sequence[LocalNode]) -> Guest:
+    members = [node_options({}, node.configuration_path).member for node in nodes]
+    first = members[0]
+    cluster = cluster_of(first.data, first.name)
+    addresses = {member.name: member.advertise or member.listen for member in members}
+    return Guest(
+        NodeIdentity(cluster, 0, "cluster up", "cluster up"),
+        Credentials(read_secret(first.data, first.secret_file, makes=False), first.tls),
+        Group("home", cluster, tuple(addresses), addresses=addresses),
+    )
+
+
+def _ask(guest: Guest, sql: str, deadline: float) -> list[Row]:
+    """The rows of a statement, once there is a primary to run it."""
     while True:
-        groups = ask(address, _GROUPS, _ANSWER_S)
+        try:
+            return guest.execute(sql)
+        except OperationalError as error:
+            if not error.retryable or time.monotonic() > deadline:
+                raise
+        time.sleep(_LOOK_S)
+
+
+def _form(guest: Guest, nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
+    deadline = time.monotonic() + timeout_s
+    _ask(guest, f"SET CLUSTER replicas = {replicas}", deadline)
+    while True:
+        groups = _ask(guest, _GROUPS, deadline)
         kept = {node for _, members, *_ in groups for node in members}
         alone = [node for node in nodes if node.name not in kept]
         is_formed = len(alone) < replicas or len(nodes) <= replicas

@@ -121,7 +121,7 @@ class LocalNode:
             if self.state is not ProcessState.STOPPED:
                 return False
             file = str(self.configuration_path.absolute())
-            command = [sys.executable, "-m", "duckraft.shell", "start", "--config", file]
+            command = [sys.executable, "-P", "-m", "duckraft.shell", "start", "--config", file]
             if not self.settings.get("join"):
                 # Who has founded the cluster, and has lost its data since, is not to found a second one.
                 command += [f"--join={address}" for address in self._members()]

@@ -161,7 +161,7 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
         Setting(
             "memory_limit",
             TEXT,
-            "Memory of DuckDB, such as 4GB.",
+            "Memory of DuckDB, such as 4GB, shared with the processes of its groups.",
             unless_given="80 % of the machine's memory",
         ),
     ),

@@ -25,8 +25,8 @@ from .settings import options
 
 log = logging.getLogger("duckraft.start")
 
-GROUP_PROGRAM = (sys.executable, "-m", "duckraft.shell.cluster.group_node")
-"""What runs a node of a group."""
+GROUP_PROGRAM = (sys.executable, "-P", "-m", "duckraft.shell.cluster.group_node")
+"""What runs a node of a group. Without -P, a file in the current directory could take the place of any module."""
 
 
 def _start(config: Path | None, **given: Any) -> int:

@@ -43,7 +43,7 @@ _POLL_S, _LOOK_S = 0.05, 2.0
 """Between two looks at the members, and how long a node may take to answer one."""
 _UNDONE = ("57P03", "40001")
 """What a statement ends with that has done nothing, since there was no primary or it was lost."""
-_SHARDS, _THREADS, _MEMORY = "4", "1", "300MB"
+_SHARDS, _THREADS, _MEMORY = "4", "1", "900MB"
 
 _BUG = re.compile(
     r"^Traceback .*\n(?:(?: .*)?\n)*(.*)|^.*(?:Traceback|invariant broken|XX000).*", re.MULTILINE

@@ -71,3 +71,11 @@ def test_man_can_read_the_manual_page() -> None:
         check=True,
     )
     assert done.stderr == ""
+
+
+def test_systemd_leaves_it_to_a_node_to_stop_its_groups() -> None:
+    """By default systemd signals all processes of a service at once, and groups would end under the node's clients."""
+    (unit,) = re.findall(
+        r"^\[Service\]\n(.*?)\n\n", (DOCS / "install.md").read_text(), re.MULTILINE | re.DOTALL
+    )
+    assert "KillMode=mixed" in unit.splitlines()

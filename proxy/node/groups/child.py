@@ -1,6 +1,6 @@
 """The process of a group's node, and the pipe by which the node that has started it tells it what it is.
 
-    Child(program, "g1/n4", options)     # here
+    Child(program, "g1/n4", options, 2)  # here
     name, options = take_options()       # in the process, whose standard input is the pipe
 
 Promises: the process ends at once when the other end of the pipe is closed, however that comes: it never outlives who
@@ -29,9 +29,9 @@ _LEAVE_S = 10.0
 
 
 class Child:
-    """The process, from its start. program: the command that runs it. name: for its logs."""
+    """The process, from its start. program: the command that runs it. name: for its logs. processes: as in `tell`."""
 
-    def __init__(self, program: Sequence[str], name: str, options: NodeOptions) -> None:
+    def __init__(self, program: Sequence[str], name: str, options: NodeOptions, processes: int) -> None:
         # A process group of its own: Ctrl-C is meant for the node that has started it, which ends it in order. In a
         # session of its own, Linux would give it as much of a busy machine as all the rest of the node's session.
         theirs, self._pipe = Pipe(duplex=False)
@@ -39,18 +39,18 @@ class Child:
             self._process = subprocess.Popen(
                 program, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, process_group=0
             )
-        self._others = options.member.join
-        self._send((name, options))
+        self._told = (options.member.join, processes)
+        self._send((name, options, processes))
 
     def exit_code(self) -> int | None:
         """What it has ended with; None while it runs."""
         return self._process.poll()
 
-    def tell(self, others: Sequence[str]) -> None:
-        """Where the other nodes of the group listen by now."""
-        if others != self._others:
-            self._others = others
-            self._send(others)
+    def tell(self, others: Sequence[str], processes: int) -> None:
+        """Where the other nodes of the group listen by now, and how many processes share this node's memory."""
+        if (others, processes) != self._told:
+            self._told = (others, processes)
+            self._send(self._told)
 
     def ask_to_stop(self) -> None:
         """Have it end in order."""
@@ -72,15 +72,16 @@ class Child:
 def take_options() -> tuple[str, NodeOptions]:
     """What this process is called in logs, and started with. Ends it when the node that has started it is gone."""
     pipe = Connection(sys.stdin.fileno(), writable=False)
-    name, options = pipe.recv()
+    name, options, processes = pipe.recv()
     others = list(options.member.join)
 
     def follow() -> None:
+        nonlocal processes
         while True:
             try:
-                others[:] = pipe.recv()
+                others[:], processes = pipe.recv()
             except EOFError:
                 os._exit(1)  # As if killed, like the node that has started it: what is committed stays.
 
     start_thread(follow, name="duckraft-parent", daemon=True)
-    return name, replace(options, member=replace(options.member, join=others))
+    return name, replace(options, member=replace(options.member, join=others), processes=lambda: processes)

@@ -49,12 +49,15 @@ class GroupNode:
         self._pause_s = 0.0
         self._has_told_loss = False
 
-    def look(self, group: Group) -> None:
-        """Start the process if it does not run. group: as it is noted now. Raises errors.Error."""
+    def look(self, group: Group, processes: int) -> None:
+        """Start the process if it does not run. Raises errors.Error.
+
+        group: as it is noted now. processes: how many the node has.
+        """
         if self._child is not None:
             code = self._child.exit_code()
             if code is None:
-                self._child.tell(_others(group, self._me.name))
+                self._child.tell(_others(group, self._me.name), processes)
                 if not group.is_founded and is_of_member(self._folder):
                     self._records.note_founded(group)
                 return
@@ -65,7 +68,7 @@ class GroupNode:
         self._started_s = time.monotonic()
         name = f"{group.name}/{self._me.name}"
         try:
-            self._child = Child(self._options.group_program, name, self._options_for(group))
+            self._child = Child(self._options.group_program, name, self._options_for(group), processes)
         except (Error, OSError) as error:
             self._failed(group, f"cannot start: {error}")
 

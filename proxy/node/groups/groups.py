@@ -82,6 +82,10 @@ class NodeGroups:
         self._take(KnownGroups())
         self._supervisor.close()
 
+    def processes(self) -> int:
+        """How many this node has, with its own."""
+        return self._supervisor.processes()
+
     def names(self) -> Sequence[str]:
         """Those that there are, by name."""
         return [group.name for group in self._known.groups]

@@ -15,7 +15,7 @@ from contextlib import closing
 from duckraft.engine.coordination.groups import Group
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.sessions import Client
-from duckraft.engine.types import quote_identifier
+from duckraft.engine.types import Row, quote_identifier
 
 from ..links.identity import Credentials, NodeIdentity
 from ..links.links import Links
@@ -89,14 +89,16 @@ class Guest:
         found = (one for one in self._known.values() if one.is_present and not self._is_silent(one))
         return sorted(found, key=lambda one: not one.is_primary)
 
-    def execute(self, *statements: str) -> None:
-        """Run statements at the primary, as who may do everything. Raises errors.Error."""
+    def execute(self, *statements: str) -> list[Row]:
+        """Run statements at the primary, as who may do everything: the rows of the last. Raises errors.Error."""
         session = self.open_session(Client(), _RUN_S)
         if session is None:
             raise self._no_primary()
+        rows: list[Row] = []
         with session:
             for statement in statements:
-                session.execute(statement).close()
+                rows = session.execute(statement).fetchall()
+        return rows
 
     def ask(self, service: str, request: bytes, timeout_s: float) -> Generator[bytes, None, None]:
         """What the last known primary answers, as `Links.ask` gives it. Raises errors.Error; then the next is found."""

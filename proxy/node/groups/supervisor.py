@@ -41,6 +41,10 @@ class Supervisor:
         self._processes: dict[str, GroupNode] = {}
         self._repeating = Repeating("groups' processes", self.look, _LOOK_S)
 
+    def processes(self) -> int:
+        """How many this node has, with its own."""
+        return 1 + len(self._processes)
+
     def close(self) -> None:
         """Stop the processes in order. Closing twice is fine."""
         self._repeating.close()
@@ -63,7 +67,7 @@ class Supervisor:
                 folder = self._options.member.data / GROUPS_NAME / group.id
                 self._processes[group.id] = GroupNode(self._me, self._options, self._records, folder)
             with suppress(StoreUnavailableError):  # The others may need nothing of it.
-                self._processes[group.id].look(group)
+                self._processes[group.id].look(group, 1 + len(mine))
 
     def _stop(self, ids: list[str]) -> None:
         """End these processes, all at a time."""

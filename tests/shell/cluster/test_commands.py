@@ -10,12 +10,15 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import duckdb
 import pytest
 
+import duckraft
 from duckraft.engine.errors import OperationalError
 from duckraft.shell import cli, exit_codes
 from duckraft.shell.cluster.local import find_node, find_nodes
 from tests.engine.running.support import until
+from tests.proxy.node.members import comes_true
 from tests.shell.support import ask, environment
 
 Capture = pytest.CaptureFixture[str]
@@ -147,12 +150,20 @@ def test_up_takes_the_directory_as_an_argument_too(tmp_path: Path, capsys: Captu
 
 @pytest.mark.slow
 def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, folder: Path) -> None:
-    said = run("up", "--nodes", "2", "--replicas", "1")
+    """Also where users must log in, and with a file in the current directory that has the name of a module."""
+    assert cli.run(["source", "-qc", "CREATE USER ada PASSWORD 'sesame' SUPERUSER"]) == exit_codes.FINE
+    Path("uvloop.py").write_text("raise SystemExit('imported from the current directory')")
+    said = run("up", "--nodes", "2", "--replicas", "1", "--from", "source")
     assert "spread over g1 (n1), g2 (n2)\n" in said
-    first, second = (node.settings["lines"][0] for node in find_nodes(folder))
-    ask(first, "CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")
-    ask(second, "INSERT INTO t FROM range(100)")
-    assert ask(first, "SELECT count(*) FROM t") == [[100]]
+    urls = [f"duckraft://ada:sesame@{node.settings['lines'][0]}" for node in find_nodes(folder)]
+    with duckraft.connect(urls[0]) as first, duckraft.connect(urls[1]) as second:
+        first.execute("CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")
+        second.execute("INSERT INTO t FROM range(100)")
+        assert first.execute("SELECT count(*) FROM t").fetchall() == [(100,)]
+        limit = "SELECT parse_formatted_bytes(current_setting('memory_limit'))"
+        half = [(pytest.approx(duckdb.connect().execute(limit).fetchall()[0][0] / 2, rel=0.1),)]
+        assert comes_true(lambda: first.execute(limit).fetchall() == half)
+        assert first.execute(f"{limit} FROM t WHERE id = 1").fetchall() == half
 
 
 @pytest.mark.slow

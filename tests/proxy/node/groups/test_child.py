@@ -19,7 +19,8 @@ from duckraft.proxy.node.groups.child import take_options
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
 name, options = take_options()
 while True:
-    options.member.data.write_text(" ".join([name, options.member.name, *options.member.join]))
+    told = [name, options.member.name, *options.member.join, str(options.processes())]
+    options.member.data.write_text(" ".join(told))
     time.sleep(0.01)
 """
 
@@ -30,7 +31,7 @@ class Started:
     def __init__(self, file: Path) -> None:
         self.file = file
         options = NodeOptions(MemberOptions("n1.1", file, join=("a:1",)))
-        self.child = Child((sys.executable, "-c", PROGRAM.format(path=sys.path)), "g/n1", options)
+        self.child = Child((sys.executable, "-c", PROGRAM.format(path=sys.path)), "g/n1", options, 2)
 
     def has_heard(self, text: str) -> bool:
         return comes_true(lambda: self.file.exists() and self.file.read_text() == text)
@@ -38,9 +39,9 @@ class Started:
 
 def test_it_hears_what_it_is_and_where_the_others_are(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
-    assert started.has_heard("g/n1 n1.1 a:1")
-    started.child.tell(("a:1", "b:2"))
-    assert started.has_heard("g/n1 n1.1 a:1 b:2")
+    assert started.has_heard("g/n1 n1.1 a:1 2")
+    started.child.tell(("a:1", "b:2"), 3)
+    assert started.has_heard("g/n1 n1.1 a:1 b:2 3")
     assert started.child.exit_code() is None
     started.child.ask_to_stop()
     started.child.wait(60)
@@ -50,6 +51,6 @@ def test_it_hears_what_it_is_and_where_the_others_are(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_it_ends_with_its_parent(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
-    assert started.has_heard("g/n1 n1.1 a:1")
+    assert started.has_heard("g/n1 n1.1 a:1 2")
     started.child._pipe.close()  # As the system does when this process is killed.
     assert comes_true(lambda: started.child.exit_code() == 1)
