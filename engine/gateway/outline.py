@@ -48,7 +48,7 @@ _LISTED = {
     )
 }
 _SCHEMAS = f"""
-    SELECT schema_name FROM duckdb_schemas() WHERE database_name = '{HOME}' AND NOT internal ORDER BY oid
+    SELECT schema_name FROM duckdb_schemas() WHERE database_name = '{HOME}' AND NOT internal ORDER BY oid ASC
 """
 _COMMENTS = f"""
     SELECT schema_name, table_name, 'TABLE', [schema_name, table_name], comment FROM duckdb_tables()
@@ -136,7 +136,7 @@ def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column
     found = duck.rows(
         connection,
         "SELECT column_name, data_type FROM system.main.duckdb_columns() WHERE database_name = $1"
-        " AND schema_name = $2 AND table_name = $3 AND NOT is_generated ORDER BY column_index",
+        " AND schema_name = $2 AND table_name = $3 AND NOT is_generated ORDER BY column_index ASC",
         [NAME, *name],
     )
     return tuple(Column(*row) for row in found)

@@ -131,7 +131,7 @@ FUNCTIONS = {
         WHERE (p.home IS NOT NULL OR t.database_name = '{elsewhere.DATABASE}')
         AND v.database_name = 'memory' AND NOT v.internal
         WINDOW same_table AS (PARTITION BY v.view_oid)
-        QUALIFY row_number() OVER (PARTITION BY v.view_oid ORDER BY t.table_oid) = 1
+        QUALIFY row_number() OVER (PARTITION BY v.view_oid ORDER BY t.table_oid ASC) = 1
     """,
     "duckdb_tables": _of_tables("duckdb_tables", f", h.estimated_size AS estimated_size{_WITH_KEYS}"),
     "duckdb_columns": _of_tables(

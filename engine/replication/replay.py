@@ -9,6 +9,7 @@ Leaves to others: which records are due (`journal.py`), catalogs (`following.py`
 
 from __future__ import annotations
 
+import logging
 import re
 import threading
 import time
@@ -33,7 +34,7 @@ TOGETHER = 256
 _AGAIN_S = 0.02
 _ROOM_S = 0.2
 """How often to look whether there is room on the disk again."""
-_DISK_FULL = "53100"
+_DISK_FULL, _OUT_OF_MEMORY = "53100", "53200"
 _PATIENCE_S = 30.0
 """How long to try again what meets the open transactions of sessions that have yet to hear that they lost."""
 
@@ -41,6 +42,8 @@ _DEFINITION = re.compile(r"\s*(?:ALTER|CREATE|DROP)\b", re.IGNORECASE)
 
 _Operations = Mapping[int, Sequence[tuple[int, bytes]]]
 """By shard: (index, operations) pairs."""
+
+log = logging.getLogger("duckraft.replica")
 
 
 class Replay:
@@ -54,7 +57,7 @@ class Replay:
         self,
         gateway: Gateway,
         journal: Journal,
-        log: ClusterLog,
+        cluster_log: ClusterLog,
         follow: Callable[[Catalog, int], None],
         mark: Callable[[Record, int], None],
         make_way: Callable[[], None],
@@ -62,7 +65,7 @@ class Replay:
     ) -> None:
         self._gateway = gateway
         self._journal = journal
-        self._log = log
+        self._log = cluster_log
         self._follow = follow
         self._mark = mark
         self._make_way = make_way
@@ -70,6 +73,7 @@ class Replay:
         self._connections: dict[int, duck.Connection] = {}
         self.is_full = False
         """Whether it waits for room on the disk."""
+        self._lacks_memory = False
 
     def run(self, timeout_s: float) -> Sequence[Change]:
         """Apply what is due, which is returned, or wait for it. Raises errors.Error."""
@@ -90,7 +94,7 @@ class Replay:
             else:
                 commits.append(change)
         self._commit(commits)
-        self.is_full = False
+        self.is_full = self._lacks_memory = False
         return changes
 
     def close(self) -> None:
@@ -109,12 +113,18 @@ class Replay:
                 return
 
     def _finds_room_after(self, error: Error) -> bool:
-        """Wait a while if an error says that the disk is full; whether it is worth trying again."""
+        """Wait a while if an error says that the disk or the memory is full; whether it is worth trying again."""
         stores = list(self._gateway.transactions.stores.values())
         is_usable = all(store.failure is None for store in stores)
-        if error.sqlstate != _DISK_FULL or not is_usable:
+        if error.sqlstate not in (_DISK_FULL, _OUT_OF_MEMORY) or not is_usable:
             return False
-        self.is_full = True
+        if error.sqlstate == _DISK_FULL:
+            self.is_full = True
+        elif not self._lacks_memory:
+            self._lacks_memory = True
+            log.warning(
+                "replaying the log waits for memory; raise memory_limit: %s", error.message.splitlines()[0]
+            )
         self._make_way()  # Another node may be the primary by now.
         return not self._closing.wait(_ROOM_S)
 

@@ -1,25 +1,31 @@
 """SET, RESET and PRAGMA of the settings that DuckDB itself has: on which of a session's connections they are set.
 
 Promises: a setting of the session holds wherever its statements run, one of the instance for all sessions, as in
-DuckDB. A value that would do harm is refused.
-Leaves to others: the settings that duckraft keeps in DuckDB's place (`configuring`).
+DuckDB. None changes how the node replays its log or writes its files; a value that would do harm is refused.
+Leaves to others: which setting may reach what (`setting_classes.py`), those that duckraft keeps in DuckDB's place
+(`configuring`).
 """
 
 from __future__ import annotations
 
-from ..errors import NotSupportedError, ProgrammingError
+from contextlib import closing
+from pathlib import Path
+from tempfile import TemporaryFile
+
+from ..errors import NotSupportedError, OperationalError, ProgrammingError
 from ..gateway.connections import SessionConnections
 from ..gateway.gateway import Gateway
 from ..results.result import Result, columns_of
 from ..sql.lexer import Kind, Lexeme, significant
 from ..storage import duck
+from ..storage.directory import file_error
 from ..storage.settings import SETTLED
 from ..types import quote_identifier, quote_string
+from .setting_classes import NEUTRAL, REFUSED, SESSION_ONLY, canonical
 
 _SCOPES = frozenset({"SESSION", "GLOBAL", "LOCAL", "VARIABLE"})
-_DECISIVE = frozenset(map(str.lower, SETTLED))
-"""Settings that decide on what a statement means: a change that runs on a shard has the session's, too."""
-_OFF = frozenset({"", "false", "0", "off", "default"})
+_ON_ALL_CONNECTIONS = SESSION_ONLY | frozenset(map(str.lower, SETTLED))
+"""A write that runs on a shard has the session's value of these, too."""
 _BY_BYTES = frozenset({"", "binary", "c", "posix", "default"})
 
 
@@ -27,10 +33,20 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -
     """Run a SET, RESET or PRAGMA of a setting that is DuckDB's. Raises errors.Error."""
     lexemes = significant(sql)
     verb, scope, name, value = parts_of(lexemes)
-    if verb != "RESET" and scope != "VARIABLE":
-        _check_is_harmless(name, value, is_plain=lexemes[-2:][0].upper == "TO" or lexemes[-2:][0].text == "=")
-    if name == "enable_external_access" and value in _OFF:
-        _keep_access_to_shards(gateway, connections.gateway)
+    is_assignment = verb in ("SET", "RESET") or (
+        verb == "PRAGMA" and [one.text for one in lexemes[2:3]] == ["="]
+    )
+    if is_assignment and scope != "VARIABLE":
+        name = canonical(name)
+        _check_is_classified(name)
+        if verb != "RESET":
+            _check_is_harmless(name, value, is_plain=lexemes[-2:][0].text.upper() in ("TO", "="))
+        if name in SESSION_ONLY:
+            sql = _for_session(sql, lexemes, name)
+        elif name == "temp_directory":
+            sql = _checked_temp_directory(gateway, connections.gateway, sql, lexemes)
+        elif name == "enable_external_access" and verb != "RESET":
+            _keep_access_to_shards(gateway, connections.gateway)
     if scope == "VARIABLE":
         gateway.transactions.show()  # Its value may come from a query, which runs here as it is.
     was_local = _is_local(connections.gateway, name)
@@ -41,7 +57,7 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, sql: str) -
     if scope == "VARIABLE" and verb == "SET":
         _repeat_variable(connections, name)
     elif (
-        name in _DECISIVE  # Some of these are none that DuckDB lists.
+        name in _ON_ALL_CONNECTIONS
         or scope == "VARIABLE"
         or was_local
         or _is_local(connections.gateway, name)
@@ -92,6 +108,52 @@ def _bare(lexemes: list[Lexeme]) -> str:
     return "".join(texts).lower()
 
 
+def _check_is_classified(name: str) -> None:
+    """Refuse a setting of DuckDB itself that is not known to be safe. Those of extensions pass."""
+    if name in REFUSED:
+        raise NotSupportedError(
+            f'"{name}" cannot be set: {REFUSED[name]}', hint="Use DuckDB itself to test it."
+        )
+    if name in NEUTRAL or name in SESSION_ONLY:
+        return
+    listed = "FROM duckdb_settings(include_all := true) WHERE lower(name) = ?"
+    with closing(duck.open_instance(threads=1)) as without_extensions:
+        if duck.rows(without_extensions, listed, [name]):
+            raise NotSupportedError(
+                f'"{name}" cannot be set: this duckraft does not know how it affects the log and the shard files',
+                hint="Upgrade duckraft.",
+            )
+
+
+def _for_session(sql: str, lexemes: list[Lexeme], name: str) -> str:
+    """The statement with the scope SESSION: without one, DuckDB gives some settings to the whole instance."""
+    if lexemes[1].upper == "GLOBAL":
+        raise NotSupportedError(
+            f'"{name}" belongs to a session: as a global setting it would affect how the log is replayed',
+            hint=f"SET {name} = … in each session.",
+            position=lexemes[1].start + 1,
+        )
+    if lexemes[1].upper in _SCOPES:
+        return sql
+    return f"{'RESET' if lexemes[0].upper == 'RESET' else 'SET'} SESSION {sql[lexemes[1].start :]}"
+
+
+def _checked_temp_directory(
+    gateway: Gateway, connection: duck.Connection, sql: str, lexemes: list[Lexeme]
+) -> str:
+    """Replayed rows pass through `temp_directory`: it must be writable, and RESET restores the database's own."""
+    path = None if lexemes[0].upper == "RESET" else given_value(connection, sql, lexemes)
+    if path is None:
+        return f"SET GLOBAL temp_directory = {quote_string(str(gateway.scratch.path))}"
+    if path:
+        try:
+            Path(path).expanduser().mkdir(0o700, exist_ok=True)
+            TemporaryFile(dir=Path(path).expanduser()).close()
+        except OSError as error:
+            raise file_error(error, f'cannot use "{path}" for temporary files') from None
+    return sql
+
+
 def _check_is_harmless(name: str, value: str, *, is_plain: bool) -> None:
     """is_plain: whether the value stands in the statement as it is, and is no expression."""
     if name == "default_collation" and value not in _BY_BYTES:
@@ -107,11 +169,20 @@ def _check_is_harmless(name: str, value: str, *, is_plain: bool) -> None:
 
 
 def _keep_access_to_shards(gateway: Gateway, connection: duck.Connection) -> None:
-    """Allow DuckDB the database's own directory, for shards that are still to be made."""
-    if gateway.directory is not None:
-        allowed = duck.rows(connection, "SELECT system.main.current_setting('allowed_directories')")[0][0]
-        listed = ", ".join(quote_string(path) for path in [*allowed, str(gateway.directory.path)])
-        duck.execute(connection, f"SET GLOBAL allowed_directories = [{listed}]")
+    """Before external access ends, allow DuckDB the database's own directory, for shards that are still to be made."""
+    names = ("enable_external_access", "temp_directory", "allowed_directories")
+    asked = ", ".join(f"system.main.current_setting('{name}')" for name in names)
+    has_access, temp_directory, allowed = duck.rows(connection, f"SELECT {asked}")[0]
+    if gateway.directory is None or not has_access:
+        return
+    if not temp_directory:
+        raise OperationalError(
+            "external access cannot be changed without a temp_directory: replaying the log needs temporary files",
+            sqlstate="55000",
+            hint="RESET temp_directory first.",
+        )
+    listed = ", ".join(quote_string(path) for path in [*allowed, str(gateway.directory.path)])
+    duck.execute(connection, f"SET GLOBAL allowed_directories = [{listed}]")
 
 
 def _repeat_variable(connections: SessionConnections, name: str) -> None:
@@ -128,7 +199,7 @@ def _is_local(connection: duck.Connection, name: str) -> bool:
     """Whether a setting has a value of this connection's own, not that of the whole instance."""
     found = duck.rows(
         connection,
-        "SELECT scope FROM system.main.duckdb_settings() WHERE system.main.lower(name) = ?",
+        "SELECT scope FROM system.main.duckdb_settings(include_all := true) WHERE system.main.lower(name) = ?",
         [name],
     )
     return any(scope == "LOCAL" for (scope,) in found)

@@ -131,7 +131,7 @@ def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint
         connection,
         "SELECT constraint_type, constraint_text, constraint_column_names, constraint_name"
         " FROM system.main.duckdb_constraints()"
-        f" WHERE constraint_type <> 'NOT NULL' AND {OF_TABLE} ORDER BY constraint_index",
+        f" WHERE constraint_type <> 'NOT NULL' AND {OF_TABLE} ORDER BY constraint_index ASC",
         _place(table),
     )
     names = [*table.constraint_names, *[""] * len(rows)]

@@ -187,9 +187,7 @@ def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[
         step = max(count, 1) if whole else _BATCH_ROWS
         for start in range(0, count, step):
             end = start + step
-            rows = (
-                f"SELECT unnest(one) FROM {numbered} WHERE rowid >= {start} AND rowid < {end} ORDER BY rowid"
-            )
+            rows = f"SELECT unnest(one) FROM {numbered} WHERE rowid >= {start} AND rowid < {end} ORDER BY rowid ASC"
             with _scratch_file(connection) as path:
                 with _attached(connection, path, _NEW_FILE) as name:
                     duck.execute(connection, f"CREATE TABLE {name}.r AS {rows}")

@@ -1,8 +1,7 @@
 """Settings of DuckDB that decide on what a statement means, and so on whether it gives the same when it runs again.
 
 Promises: a connection on which `settle` was called has the values of `SETTLED`, wherever and whenever it was opened.
-Leaves to others: which statements depend on them (`sql/determinism.py`). Two settings that order rows cannot be those
-of one connection: functions that sort are never run again.
+Leaves to others: which statements depend on them (`sql/determinism.py`).
 """
 
 from __future__ import annotations
@@ -27,11 +26,16 @@ SETTLED = {
     "json_geometry_format": "wkt",
     "ignore_unknown_crs": "false",
     "max_expression_depth": "1000",
+    # Constraints, generated columns and indexes are evaluated again, too, and may call any function.
+    "default_order": "ASC",
+    "default_null_order": "NULLS_LAST",
+    "lambda_syntax": "DEFAULT",
+    "dialect_compatibility_mode": "NONE",
 }
 """The values that operations without settings of their own are run with."""
 
 _TIME = frozenset({"TimeZone", "Calendar"})
-_SAME_AS_UTC = frozenset({"UTC", "Etc/UTC"})
+_SYNONYMS = {"Etc/UTC": "UTC", "ASCENDING": "ASC"}
 _OUR_OWN = re.compile(r"arrow|progress_bar|profil|_known_extensions|^search_path$|^schema$")
 """Settings that duckraft sets on a connection as a statement needs them."""
 
@@ -53,7 +57,7 @@ def deviating(connection: duck.Connection) -> Settings:
     return tuple(
         (name, value)
         for (name, settled), value in zip(SETTLED.items(), values, strict=True)
-        if value != settled and not (name == "TimeZone" and value in _SAME_AS_UTC)
+        if _SYNONYMS.get(value, value) != settled
     )
 
 
@@ -61,7 +65,7 @@ def digest(connection: duck.Connection) -> str:
     """A text that two connections share only if a query means the same on both. Raises errors.Error."""
     import hashlib  # Late: OpenSSL comes with it.
 
-    listed = duck.rows(connection, "SELECT name, value FROM system.main.duckdb_settings() ORDER BY name")
+    listed = duck.rows(connection, "SELECT name, value FROM system.main.duckdb_settings() ORDER BY name ASC")
     values = [pair for pair in listed if _OUR_OWN.search(pair[0]) is None]
     return hashlib.sha256(repr((values, deviating(connection))).encode()).hexdigest()
 
@@ -69,6 +73,11 @@ def digest(connection: duck.Connection) -> str:
 def without_time(settings: Settings) -> Settings:
     """The settings that matter to a statement in which no time with a time zone occurs."""
     return tuple((name, value) for name, value in settings if name not in _TIME)
+
+
+def for_tables(settings: Settings) -> Settings:
+    """Those that may hold in a CREATE TABLE: every connection binds its constraints again, if only to list them."""
+    return tuple((name, value) for name, value in settings if name != "old_implicit_casting")
 
 
 @contextmanager
@@ -94,4 +103,4 @@ def give_back(connection: duck.Connection, before: Settings) -> None:
 
 def _set(connection: duck.Connection, settings: Iterable[tuple[str, str]]) -> None:
     for name, value in settings:
-        duck.execute(connection, f"SET {name} = {quote_string(value)}")
+        duck.execute(connection, f"SET SESSION {name} = {quote_string(value)}")

@@ -15,7 +15,7 @@ from ..errors import Error
 from ..storage import duck
 from ..storage.log import EntryKind
 from ..storage.operations import Operation, apply, decode, encode, joined
-from ..storage.settings import Settings
+from ..storage.settings import Settings, deviating
 from ..types import Parameters
 from .memtable import PlainRow
 
@@ -77,6 +77,11 @@ class ShardWriter:
         connection = duck.execute(self.connection, sql, parameters)
         self.record(Operation(sql, parameters))
         return connection
+
+    def define(self, sql: str) -> None:
+        """As `execute`, for DDL with expressions: it is recorded with the settings by which they were bound."""
+        duck.execute(self.connection, sql)
+        self.record(Operation(sql, settings=deviating(self.connection) if self.recording else ()))
 
     def record(self, operation: Operation) -> None:
         """Note what was run on the connection. Raises errors.Error if the log cannot take it."""

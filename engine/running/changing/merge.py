@@ -229,7 +229,7 @@ def _raise_errors(connections: SessionConnections, target: Target, stage: str) -
         return
     found = duck.rows(
         connections.gateway,
-        f"SELECT {STEP}, {_MESSAGE} FROM {stage} WHERE {STEP} IN ({', '.join(errors)}) ORDER BY rowid LIMIT 1",
+        f"SELECT {STEP}, {_MESSAGE} FROM {stage} WHERE {STEP} IN ({', '.join(errors)}) ORDER BY rowid ASC LIMIT 1",
     )
     if found:
         number, message = found[0]

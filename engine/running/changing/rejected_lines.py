@@ -37,7 +37,7 @@ def telling_rejects(
         lines = f"SELECT DISTINCT file_id, line FROM temp.{_LINES}"
         count = duck.rows(connection, f"SELECT system.main.count(*) FROM ({lines})")[0][0]
         if count:
-            first = f"SELECT line, error_message FROM temp.{_LINES} ORDER BY file_id, line LIMIT 1"
+            first = f"SELECT line, error_message FROM temp.{_LINES} ORDER BY file_id ASC, line ASC LIMIT 1"
             line, why = duck.rows(connection, first)[0]
             connections.notices.append(
                 Notice(

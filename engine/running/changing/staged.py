@@ -104,7 +104,7 @@ def _marks(reader: duck.Connection, stage: str, job: Load) -> Iterator[Hashable]
 def _as_given(job: Load) -> str:
     """ORDER BY for the staged rows: other sessions may have DuckDB read large tables in another order meanwhile."""
     is_told = job.returning and "rowid" not in (name.lower() for name in job.columns)
-    return " ORDER BY rowid" if is_told else ""
+    return " ORDER BY rowid ASC" if is_told else ""
 
 
 def _dealt_query(job: Load, strategy: SpreadStrategy) -> str:

@@ -17,41 +17,7 @@ from ...sql.search_path import SearchPath, names_in_path
 from ...storage import duck
 from ...types import quote_string
 from ..context import Context
-
-_CHECKPOINTS = "checkpoints are written when they are due, and hold only what the shard's log has on the disk"
-_FAULTS = "a shard that failed on purpose would lack what its log has committed"
-_ARROW = "duckraft chooses the form of Arrow in which rows travel"
-WITHOUT_EFFECT = {
-    **dict.fromkeys(
-        (
-            *("checkpoint_threshold", "wal_autocheckpoint_entries", "checkpoint_on_detach"),
-            *(
-                "enable_checkpoint_on_shutdown",
-                "disable_checkpoint_on_shutdown",
-                "debug_skip_checkpoint_on_commit",
-            ),
-        ),
-        _CHECKPOINTS,
-    ),
-    **dict.fromkeys(
-        (
-            *("debug_checkpoint_abort", "debug_abort_on_wal_failure", "debug_force_commit_failure"),
-            *("debug_force_commit_revert_failure", "debug_force_flush_append_failure"),
-        ),
-        _FAULTS,
-    ),
-    **dict.fromkeys(
-        (
-            *("arrow_large_buffer_size", "arrow_lossless_conversion", "arrow_output_list_view"),
-            *("arrow_output_version", "produce_arrow_string_view"),
-        ),
-        _ARROW,
-    ),
-    "python_scan_all_frames": "a name means a variable of the function that runs the statement, or a global one",
-    "explain_output": "EXPLAIN shows one plan, that over the shards",
-    "errors_as_json": "an error has its SQLSTATE, hint and position as fields",
-}
-"""By name: why."""
+from ..setting_classes import ALIASES, WITHOUT_EFFECT, canonical
 
 _OF_NODE = frozenset(
     {"lock_configuration", "allowed_configs", "enable_view_dependencies", "enable_macro_dependencies"}
@@ -63,7 +29,6 @@ NAMES = frozenset(
     {*WITHOUT_EFFECT, *_OF_NODE, "preserve_identifier_case", "enable_profiling", "profiling_output"}
     | {DEFAULT_POLICY, CURRENT_POLICY, REPLACEMENTS}
 )
-_ALIASES = {"wal_autocheckpoint": "checkpoint_threshold", "profile_output": "profiling_output"}
 _NEVER_LOCKED = ("schema", "search_path")
 
 
@@ -82,14 +47,14 @@ class Value:
 
 def kept_name(name: str) -> str | None:
     """Under which name a setting is kept; None for one that DuckDB has."""
-    name = _ALIASES.get(name, name)
+    name = canonical(name)
     return name if name in NAMES else None
 
 
 def values(context: Context) -> Mapping[str, Value]:
     """Those that are set for a session, by all their names."""
     found = {**context.gateway.shared(_of_node), **context.kept}
-    return found | {alias: found[name] for alias, name in _ALIASES.items() if name in found}
+    return found | {alias: found[name] for alias, name in ALIASES.items() if name in found}
 
 
 def is_on(context: Context, name: str) -> bool:
@@ -152,8 +117,8 @@ def check_unlocked(context: Context, name: str) -> None:
     if not is_on(context, "lock_configuration") or context.client.node or name in _NEVER_LOCKED:
         return
     allowed = values(context).get("allowed_configs", Value("[]")).text[1:-1]
-    names = {_ALIASES.get(one.lower(), one.lower()) for one, *_ in names_in_path(allowed)}
-    if _ALIASES.get(name, name) not in names - {"lock_configuration", "allowed_configs"}:
+    names = {canonical(one.lower()) for one, *_ in names_in_path(allowed)}
+    if canonical(name) not in names - {"lock_configuration", "allowed_configs"}:
         raise DataError(
             f'Cannot change configuration option "{name}" - the configuration has been locked',
             sqlstate="22023",

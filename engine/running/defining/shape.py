@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any
@@ -21,6 +22,7 @@ from ...sql.collations import collations_in
 from ...sql.constraints import cut_foreign_keys, items_of
 from ...sql.lexer import matching_parenthesis, significant
 from ...storage import duck
+from ...storage.settings import for_tables
 from ...types import Column, Parameters, quote_identifier
 from ..changing.unsteady import unsteady_call
 
@@ -42,6 +44,7 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
         pieces = (columns, (" AS SELECT * FROM (", None), query, ("\n) LIMIT 0", None))
     elif create.columns_sql:
         pieces = (columns,)
+        _check_binds_anywhere(connections, columns)
     else:
         raise ProgrammingError(
             f'table "{".".join(create.name)}" needs columns or AS and a query',
@@ -61,6 +64,19 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
         return shape
     finally:
         duck.drop_table(connection, f"temp.{_SCRATCH}")
+
+
+def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, int]) -> None:
+    """Refuse a constraint or a generated column that only this session's settings let DuckDB bind."""
+    settings = connections.deviating(connections.settings_version())
+    if settings == for_tables(settings):
+        return
+    with closing(connections.instance.cursor()) as connection:
+        try:
+            execute(connection, Composed(((f"CREATE TEMP TABLE {_SCRATCH} ", None), columns)))
+        except ProgrammingError as error:
+            error.hint = "Cast explicitly: old_implicit_casting does not hold for the expressions of a table."
+            raise
 
 
 def column_list(columns: Sequence[Column], collations: Sequence[tuple[str, str]]) -> str:

@@ -21,7 +21,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...shards.definitions import last_change, note_change
 from ...storage.operations import Operation
-from ...storage.settings import Settings, deviating, give_back, in_force
+from ...storage.settings import Settings, deviating, for_tables, give_back, in_force
 from ...transactions.expression_indexes import makes_index
 from ...transactions.writer import ShardWriter
 from .filled import FilledColumn, filled_again
@@ -82,6 +82,8 @@ def _make(
     for text in texts:
         # DuckDB evaluates an index for all sessions, and binds it anew when the file is opened again.
         own = () if makes_index(text.sql) else settings
+        if text.sql.startswith("CREATE TABLE"):
+            own = for_tables(own)
         with in_force(writer.connection, own, settings):
             execute(writer.connection, text)
         writer.record(Operation(text.sql, settings=own))

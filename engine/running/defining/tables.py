@@ -329,7 +329,7 @@ def _make(creation: _Creation, table: Table) -> int | None:
             home = table.placements[number]
             writers[home].execute(f"CREATE SCHEMA IF NOT EXISTS {schema_on(home, table.schema)}")
             if creation.pattern is None:
-                writers[home].execute(f"CREATE TABLE {shard_table(table, number)} {columns}")
+                writers[home].define(f"CREATE TABLE {shard_table(table, number)} {columns}")
             else:
                 create_like(writers[home], shard_table(table, number), creation.pattern)
     if create.query is None:

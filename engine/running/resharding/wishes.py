@@ -270,7 +270,7 @@ def _median(sites: Sites, layout: Layout, among: Sequence[int]) -> Sequence[Valu
     where += [f"{column} IS NOT NULL" for column in columns]
     sample = f"SELECT {key} FROM {name} WHERE {' AND '.join(where)} ORDER BY system.main.random() LIMIT {_SAMPLE_ROWS}"
     with at_position(None):
-        keys = sites.context.run(f"FROM ({sample}) ORDER BY {key}").fetchall()
+        keys = sites.context.run(f"FROM ({sample}) ORDER BY {' ASC, '.join(columns)} ASC").fetchall()
     return next((values for values in keys[len(keys) // 2 :] if values != keys[0]), ())
 
 

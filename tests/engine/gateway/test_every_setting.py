@@ -23,6 +23,7 @@ VALUES = {
     "Calendar": "'japanese'",
     "TimeZone": "'Asia/Tokyo'",
     "allowed_configs": "['threads']",
+    "debug_verification_mode": "'verify_vectors'",
     "default_block_size": "16384",
     "default_collation": "'nocase'",
     "default_null_order": "'nulls_first'",
@@ -47,7 +48,7 @@ VALUES = {
 }
 """What to set where the value before and its type do not say."""
 
-REFUSED = ("default_collation", "disabled_filesystems")
+REFUSED = ("default_collation", "disabled_filesystems", "debug_verification_mode")
 IRREVERSIBLE = {"enable_external_access", "lock_configuration"}
 """Settings with tests of their own."""
 
@@ -87,7 +88,10 @@ def test_every_setting_is_applied_everywhere_or_refused(
 ) -> None:
     monkeypatch.chdir(tmp_path)  # DuckDB makes the files that some settings name.
     plain = duckdb.connect()
-    known = plain.execute("SELECT name, input_type FROM duckdb_settings() ORDER BY name").fetchall()
+    known = plain.execute(  # Those for debugging are many, and all handled alike.
+        "SELECT name, input_type FROM duckdb_settings(include_all := true)"
+        " WHERE NOT regexp_matches(concat(name, aliases::VARCHAR), 'debug_|^force_') ORDER BY name"
+    ).fetchall()
     assert len(known) > 150
     wrong: list[str] = []
     for name, kind in known:
@@ -126,7 +130,7 @@ def test_every_setting_is_applied_everywhere_or_refused(
         on_shard = rows(session, f"SELECT current_setting('{name}') FROM t WHERE k = 1")
         if here != on_shard:
             wrong.append(f"RESET {name}: {here} at the gateway, {on_shard} on a shard")
-    assert wrong == []
+    assert not wrong, "\n".join(wrong)
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 
 
