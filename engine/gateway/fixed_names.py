@@ -48,7 +48,7 @@ class KnownNames:
         defined = [known.key for known in catalog.definitions]
         return cls(
             frozenset(catalog.tables).union(
-                (schema, name) for kind, schema, name in defined if kind == "VIEW"
+                catalog.grouped, ((schema, name) for kind, schema, name in defined if kind == "VIEW")
             ),
             frozenset((schema, name) for kind, schema, name in defined if kind.startswith("MACRO")),
             frozenset((schema, name) for kind, schema, name in defined if kind == "TYPE"),

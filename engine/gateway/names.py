@@ -18,7 +18,7 @@ def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) ->
 
     Raises ProgrammingError or NotSupportedError.
     """
-    known = gateway.catalog.table(schema, name)
+    known = gateway.catalog.listed_table(schema, name)
     check_spelling(name, [] if known is None else [known.name])
     taken = None
     if not or_replace and known is not None:

@@ -310,16 +310,21 @@ def _hold_snapshot(context: Context, *, is_on: bool) -> Result:
     if not is_on:
         transactions.snapshots.let_go()
     elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.binds(transaction):
-        raise ProgrammingError(
-            f"{verb} cannot run in a REPEATABLE READ transaction that has locks",
-            sqlstate="25001",
-            hint="Send it first, or use READ COMMITTED.",
-        )
+        raise snapshot_under_locks()
     elif transaction.isolation is not Isolation.SERIALIZABLE:  # Its locks keep what it reads as it is.
         transactions.lock_catalog(reads=True)
         transactions.held.bring()
         transactions.snapshots.hold_now(transaction)
     return Result((), verb)
+
+
+def snapshot_under_locks() -> ProgrammingError:
+    """The error for a HOLD SNAPSHOT that would move the snapshot on which locks were taken."""
+    return ProgrammingError(
+        "HOLD SNAPSHOT cannot run in a REPEATABLE READ transaction that has locks",
+        sqlstate="25001",
+        hint="Send it first, or use READ COMMITTED.",
+    )
 
 
 @contextmanager

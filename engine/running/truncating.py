@@ -33,7 +33,7 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
             _restart_identity(context, tables)
         return result
     with gateway.write_lock:
-        sequences = _restarted(gateway, tables)
+        sequences = restarted_sequences(gateway, tables)
     if sequences:  # First: rows that a transaction has deleted before a definition would have to be copied.
         with changing_definitions(
             context, Statement(f"ALTER SEQUENCE {quote_identifier(sequences[0].name)} RESTART")
@@ -47,11 +47,11 @@ def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
     from .defining.sequence_options import change_options
 
     gateway = context.gateway
-    for sequence in _restarted(gateway, tables):
+    for sequence in restarted_sequences(gateway, tables):
         change_options(gateway, context.connections, sequence, Words("RESTART", ""))
 
 
-def _restarted(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:
+def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:
     """Those from which the tables draw, but for one that another table owns: that has rows with its values."""
     from .defining.sequences import drawn_by
 

@@ -182,7 +182,7 @@ def _as_merge(
     returning = f" RETURNING {conflict.returning}" if conflict.returning else ""
     name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
     return (
-        f"MERGE INTO {name} AS {alias}"
+        f"{parts.prefix}MERGE INTO {name} AS {alias}"
         f' USING (SELECT excluded FROM {rows} AS excluded) AS "duckraft new" ON {on}'
         f" WHEN MATCHED{condition} THEN UPDATE SET {conflict.sets}"
         f" WHEN NOT MATCHED THEN INSERT ({listed}) VALUES ({values}){returning}"

@@ -73,7 +73,8 @@ def keep_up(context: Context) -> None:
 
 def hides(context: Context, sql: str) -> bool:
     """Whether a name in the statement may mean a temporary table or view in the place of a table of the database."""
-    tables = {name for schema, name in context.gateway.catalog.tables if schema == "main"}
+    catalog = context.gateway.catalog
+    tables = {name for schema, name in (*catalog.tables, *catalog.grouped) if schema == "main"}
     hidden = context.temporaries & tables
     return bool(hidden) and any(
         folded(lexeme.identifier) in hidden

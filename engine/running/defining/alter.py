@@ -211,8 +211,14 @@ def _check_alteration(connections: SessionConnections, table: Table, sql: str, r
         and not _only_widens(table, named, rest)
     ):
         raise _cannot_change_key(table, named.identifier)
+    check_draws(connections, sql, rest)
+
+
+def check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -> None:
+    """Refuse an ALTER TABLE that names a sequence, unless it sets a default from one that exists."""
     if not draws(sql):
         return
+    words = [lexeme.upper for lexeme in rest]
     at = next((index for index in range(len(words)) if words[index : index + 2] == ["SET", "DEFAULT"]), None)
     if words[:1] != ["ALTER"] or at is None:
         raise NotSupportedError(

@@ -99,14 +99,22 @@ def _run_beside(context: Context, statement: Statement, run: Callable[[], Result
 
 
 @contextmanager
-def changing_definitions(context: Context, statement: Statement, *, is_own: bool = False) -> Iterator[None]:
-    """While a statement changes definitions, with the write lock. is_own: the session's. Raises errors.Error."""
+def changing_definitions(
+    context: Context, statement: Statement, *, is_own: bool = False, wait: Callable[[], None] = lambda: None
+) -> Iterator[None]:
+    """While a statement changes definitions, with the write lock. Raises errors.Error.
+
+    is_own: the session's. wait: waits for transactions that the catalog lock does not know. They may need the write
+    lock to finish, so it is called before that is taken.
+    """
     if context.gateway.catalog.standby is not None and not is_own and not _is_beside(context, statement):
         raise takes_no_changes()  # Before anything is changed at the gateway.
     transactions = context.connections.transactions
     if is_own or transactions.explicit is None:
-        with transactions.defining(temporary=is_own), context.gateway.write_lock:
-            yield
+        with transactions.defining(temporary=is_own):
+            wait()
+            with context.gateway.write_lock:
+                yield
     else:
         from .transactional.statements import in_transaction  # Late: it needs the planner.
 

@@ -125,7 +125,7 @@ def dependents_of(gateway: Gateway, sequence: Sequence) -> list[Table]:
     Raises ProgrammingError if one over groups has: nothing takes that along.
     """
     for one in gateway.catalog.grouped.values():
-        if sequence.key in _placed(gateway, sequence_names(" ".join(one.made_by[:1]))):
+        if sequence.key in _drawn_by_defaults(gateway, one.table):
             raise ProgrammingError(
                 f'Cannot drop entry "{sequence.name}" because there are entries that depend on it.',
                 sqlstate="2BP01",
@@ -146,7 +146,8 @@ def drawn_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequence]:
 
 
 def _drawn_by_defaults(gateway: Gateway, table: Table) -> set[_Key]:
-    found = defaults_of(gateway.instance, table)
+    grouped = gateway.catalog.grouped.get(table.key)
+    found = defaults_of(gateway.instance, table) if grouped is None else grouped.made_by[:1]
     return _placed(gateway, [name for default in found for name in sequence_names(at_gateway(default))])
 
 

@@ -27,7 +27,7 @@ from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
 from ..switches import MovedError
 from ..transactions import own_transaction
-from .changes import changing, inserting, locking, merging
+from .changes import changing, inserting, locking, merging, truncation
 from .changes.answering import change_here
 from .changes.feeding import run_fed
 from .changes.known_inserts import KnownInserts
@@ -129,6 +129,11 @@ def run(
     if not found:
         return None
     context.connections.transactions.check_usable()
+    if statement.kind in _CHANGES and context.connections.transactions.explicit and is_primary(context):
+        version = context.gateway.catalog.version
+        context.connections.transactions.lock_catalog()  # DDL waits for the transaction, as on one server.
+        if context.gateway.catalog.version != version:
+            raise MovedError
     if known is None and changes_within(statement.text):
         raise NotSupportedError(
             "a statement with a change in its WITH cannot use a table over groups",
@@ -157,6 +162,7 @@ def run(
     try:
         if statement.kind is StatementKind.QUERY:
             check_may_draw(context, statement.text)
+            ending.check_holds_no_snapshot(context, sessions)
             if not statement.names_files:
                 return reading.run_query(context, sessions, found, statement.text, parameters)
             with reading_files(context, statement, parameters) as (readable, given):
@@ -260,6 +266,20 @@ def _change(
     parameters: Parameters,
     found: list[GroupedTable],
 ) -> Result:
+    run = partial(_change_in_transaction, context, sessions, statement, parameters, found)
+    if statement.kind is StatementKind.TRUNCATE:
+        return truncation.truncate(context, found, statement.text, run)
+    return run()
+
+
+def _change_in_transaction(
+    context: Context,
+    sessions: GroupSessions,
+    statement: Statement,
+    parameters: Parameters,
+    found: list[GroupedTable],
+) -> Result:
+    sessions.snapshot_of = None
     with context.connections.transactions.changing(statement.text) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
         result = _changed(context, sessions, statement, parameters, found)
@@ -279,9 +299,7 @@ def _changed(
 ) -> Result:
     sql = statement.text
     if statement.kind is StatementKind.TRUNCATE:
-        if len(found) > 1:
-            raise NotSupportedError("TRUNCATE takes one table over groups at a time")
-        return changing.truncate(context, sessions, found[0], sql)
+        return truncation.empty_tables(context, sessions, found)
     if statement.kind is StatementKind.INSERT:
         return inserting.insert(context, sessions, found[0], statement, parameters)
     if statement.kind is StatementKind.COPY_FROM:

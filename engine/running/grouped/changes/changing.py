@@ -24,16 +24,26 @@ from ....results.result import Result
 from ....sql.change import parse_change
 from ....sql.fingerprint import number_parameters
 from ....sql.lexer import significant
-from ....sql.parameters import parameters_in
+from ....sql.parameters import check_parameters, parameters_in
 from ....storage.returning import Kept
 from ....types import Parameters, Row
+from ...changing.instants import with_values
 from ...changing.unsteady import unsteady_call
 from ...changing.whole import exactly
 from ...context import Context
 from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions
 from ..transactions.moments import enter
-from .answering import MARK, bring, drop, stand_alone, tables_taken_out, taken_out
+from .answering import (
+    MARK,
+    Asked,
+    brought,
+    check_evaluable,
+    is_volatile_within,
+    stand_alone,
+    tables_taken_out,
+    taken_out,
+)
 from .rekeying import move_strays
 
 
@@ -74,48 +84,54 @@ def change_rows(
     sql: str,
     parameters: Parameters,
 ) -> Result:
-    """UPDATE or DELETE. tables: those that it names. Raises errors.Error."""
+    """UPDATE or DELETE. tables: those that it names, its target first. Raises errors.Error."""
     text = number_parameters(sql)
     parts = parse_change(text)
     if parts is None:
         raise _reads_others()
-    target = next((one for one in tables if one.table.name.lower() == parts.target[-1].lower()), tables[0])
-    key = {name.lower() for name in target.table.shard_key}
-    moves = any(column.lower() in key for clause in parts.clauses for column in clause.columns or ())
+    target = tables[0]
+    groups = _groups_that_change(context, tables, text, parameters)
+    asked: list[Asked] = []
+    if groups is None or len(groups) > 1:
+        check_parameters(text, parameters)
+        sql = with_one_instant(context, text)
+        if groups is None or is_volatile_within(sql):
+            sql, asked, groups = _with_subqueries_run_first(context, target, sql, parameters, groups)
+    check_evaluable(context, sql)
     done = Done(target.table.is_reference)
     if done.is_copied:
-        check_steady(text)
-
-    def change(groups: Sequence[str], sql: str, parameters: Parameters) -> None:
-        if not moves:
-            change_in(groups, context, sessions, sql, parameters, done)
-            return
-        for group in groups:
-            begin(context, sessions, group)
-            done.add(sessions.execute(group, sql, parameters, arrow=arrow_wanted(context)))
-        if done.count:
+        check_steady(sql)
+    key = {name.lower() for name in target.table.shard_key}
+    moves = any(column.lower() in key for clause in parts.clauses for column in clause.columns or ())
+    with brought(context, sessions, asked, parameters, groups):
+        given = parameters_in(sql, parameters) if asked else parameters
+        change_in(groups, context, sessions, sql, given, done, is_whole=not moves)
+        if moves and done.count:
             move_strays(context, sessions, target, groups, partial(begin, context, sessions))
+    return done.result(parts.verb)
 
-    groups = _groups_that_change(context, tables, text, parameters)
-    if groups is not None:
-        change(groups, sql, parameters)
-        return done.result(parts.verb)
-    numbered, (text, asked) = text, taken_out(text)
-    groups = None
+
+def with_one_instant(context: Context, text: str) -> str:
+    """A statement with values in the place of `now()` and its like: each group would read its own clock."""
+    return with_values(context.connections.gateway, text).sql
+
+
+def _with_subqueries_run_first(
+    context: Context, target: GroupedTable, text: str, parameters: Parameters, groups: list[str] | None
+) -> tuple[str, list[Asked], list[str]]:
+    """The change for the groups, what must be brought to them, and the groups. groups: if it can run as it stands."""
+    changed, asked = taken_out(text)
     if asked and stand_alone(context, asked, parameters):
-        groups = _groups_that_change(context, [target], text, parameters)
-    if groups is None:
-        text, asked = tables_taken_out(context, numbered, with_others=True)
-        groups = _groups_that_change(context, [target], text, parameters)
+        found = _groups_that_change(context, [target], changed, parameters)
+        if found is not None:
+            return changed, asked, found
+    if groups is not None:
+        return text, [], groups
+    changed, asked = tables_taken_out(context, text, with_others=True)
+    groups = _groups_that_change(context, [target], changed, parameters)
     if groups is None:
         raise _reads_others()
-    try:
-        for one in asked:
-            bring(context, sessions, one, parameters, groups)
-        change(groups, text, parameters_in(text, parameters))
-    finally:
-        drop(sessions, asked, groups)
-    return done.result(parts.verb)
+    return changed, asked, groups
 
 
 def _groups_that_change(
@@ -123,7 +139,7 @@ def _groups_that_change(
 ) -> list[str] | None:
     """The groups that can have rows for a change; None if they cannot make it as it stands, each its part."""
     groups = groups_for(tables)
-    analysis = analyse(text, planned_over(context.gateway.catalog, groups))
+    analysis = analyse(text, planned_over(context.gateway.catalog, groups, context.temporaries))
     root = None if analysis is None else analysis.root.this
     target = None if analysis is None else next((ref for ref in analysis.refs if ref.node is root), None)
     if analysis is None or target is None or any(MARK not in name for name in analysis.others):
@@ -155,13 +171,6 @@ def check_steady(text: str) -> None:
         )
 
 
-def truncate(context: Context, sessions: GroupSessions, table: GroupedTable, sql: str) -> Result:
-    """TRUNCATE, of this table alone. Raises errors.Error."""
-    done = Done(table.table.is_reference)
-    change_in(sorted(set(table.groups)), context, sessions, sql, None, done)
-    return Result((), "TRUNCATE", rowcount=done.count)
-
-
 def change_in(
     groups: Sequence[str],
     context: Context,
@@ -169,10 +178,15 @@ def change_in(
     sql: str,
     parameters: Parameters,
     done: Done,
+    *,
+    is_whole: bool = True,
 ) -> None:
-    """Run a change as it stands in some groups, one after the other. Raises errors.Error."""
+    """Run a change as it stands in some groups, one after the other. Raises errors.Error.
+
+    is_whole: whether it is all that the statement changes.
+    """
     transaction = context.connections.transactions.current
-    if len(groups) == 1 and transaction is not None and transaction.implicit:
+    if is_whole and len(groups) == 1 and transaction is not None and transaction.implicit:
         # It is a transaction there, too.
         done.add(sessions.execute(groups[0], sql, parameters, arrow=arrow_wanted(context)))
         return

@@ -8,7 +8,7 @@ Leaves to others: taking statements apart (`forwarding/fed_statements.py`).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from functools import partial
 
@@ -46,26 +46,40 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
     with closing(result), result.fetch_record_batch() as rows:
         source = f"SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
         if statement.kind is StatementKind.CREATE_TABLE and not statement.names_files:
-            source = _collated(context, statement, parameters, columns, source)
+            source = with_collations(source, collations_of(context, fed.query, fed.query_parameters, columns))
         rest = fed.rest.replace(ALL_ROWS, source)
         return handed_in(context, rows, partial(context.run, rest, fed.rest_parameters))
 
 
-def _collated(
-    context: Context, statement: Statement, parameters: Parameters, columns: Sequence[Column], source: str
-) -> str:
-    """The rows of a new table with the collations that its query gives them, which Arrow does not carry."""
+def collations_of(
+    context: Context, query: str, parameters: Parameters, columns: Sequence[Column]
+) -> dict[str, str]:
+    """The collations of a query's columns, by name. Arrow does not carry them. Raises errors.Error."""
     if all(column.type != "VARCHAR" for column in columns):
-        return source
-    made = parse_create_table(number_parameters(statement.text))
-    shape = shape_of(context.connections, made, parameters)
+        return {}
+    shape = shape_of(context.connections, parse_create_table(f"CREATE TABLE rows AS {query}"), parameters)
     collations = dict(shape.collations)
-    replaced = [
-        f"{quote_identifier(given.name)} COLLATE {collations[new.name]} AS {quote_identifier(given.name)}"
+    return {
+        given.name: collations[new.name]
         for given, new in zip(columns, shape.columns, strict=True)
         if new.name in collations
-    ]
-    return f"SELECT * REPLACE ({', '.join(replaced)}) FROM ({source})" if replaced else source
+    }
+
+
+def with_collations(query: str, collations: Mapping[str, str]) -> str:
+    """A query whose columns have these collations."""
+    replaced = ", ".join(
+        f"{quote_identifier(name)} COLLATE {collation} AS {quote_identifier(name)}"
+        for name, collation in collations.items()
+    )
+    return f"SELECT * REPLACE ({replaced}) FROM ({query})" if replaced else query
+
+
+def columns_of_query(context: Context, query: str, parameters: Parameters) -> list[Column]:
+    """The columns of a query, whatever it reads. Raises errors.Error."""
+    with closing(answer(context, f"DESCRIBE {query}", parameters_in(query, parameters))) as result:
+        names, types = (column.to_pylist() for column in result.fetch_arrow_table().columns[:2])
+    return [*map(Column, names, types)]
 
 
 def _copy(statement: Statement, parameters: Parameters) -> Fed | None:

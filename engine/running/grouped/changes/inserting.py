@@ -40,7 +40,9 @@ from ...changing.replaying import own_names, unsteady_defaults
 from ...context import Context
 from ...files.reading_files import reading_files
 from ..connections.sessions import GroupSessions
-from .changing import Done, begin, change_in, check_steady
+from .answering import brought, localized
+from .changing import Done, begin, change_in, check_steady, with_one_instant
+from .feeding import columns_of_query
 from .known_inserts import KnownInserts
 from .loading import GroupLoad, Turns, load
 from .numbering import check_may_draw, numbered, with_values, without_defaults
@@ -75,11 +77,14 @@ def insert(
     if group is not None:
         known.learn(sql, table, described)
         return _insert_whole(context, sessions, group, sql, parameters)
-    if table.table.is_reference:
-        check_steady(parts.tail)
     with numbered_from(sql):
         check_parameters(text, parameters)
-        return _deal_out(context, sessions, table, described, statement, parts, parameters)
+        parts = parse_insert(with_one_instant(context, text)) or parts
+        tail, asked = localized(context, table, parts.prefix, parts.tail, parameters)
+        if table.table.is_reference:
+            check_steady(tail)
+        with brought(context, sessions, asked, parameters, sorted(set(table.groups))):
+            return _deal_out(context, sessions, table, described, statement, parts, tail, parameters)
 
 
 def _insert_whole(
@@ -126,14 +131,16 @@ def _deal_out(
     described: Described,
     statement: Statement,
     parts: InsertParts,
+    tail: str,
     parameters: Parameters,
 ) -> Result:
-    """Compute the rows of an INSERT, and deal them out. parts: of its text with numbered parameters."""
+    """Compute the rows of an INSERT, and deal them out. parts: with numbered parameters. tail: for the groups."""
     connection, columns = context.connections.gateway, described.insertable
     alias = f" AS {quote_identifier(parts.alias)}" if parts.alias else ""
     # Where rows are in conflict with others, INSERT OR REPLACE replaces the columns that come with them.
-    unsteady = frozenset[str]() if parts.resolves else unsteady_defaults(context.gateway, columns)
-    job = partial(GroupLoad, table, parameters=parameters, verb=parts.verb, alias=alias, tail=parts.tail)
+    replaces = parts.verb == "INSERT OR REPLACE INTO"
+    unsteady = frozenset[str]() if replaces else unsteady_defaults(context.gateway, columns)
+    job = partial(GroupLoad, table, parameters=parameters, verb=parts.verb, alias=alias, tail=tail)
     with staging(connection, table.table, columns, parts) as target:
         if parts.is_values:
             execute(connection, target, parameters)
@@ -157,8 +164,8 @@ def _named(context: Context, parts: InsertParts, parameters: Parameters) -> Inse
     """BY NAME as a list of columns: those of the query."""
     if not parts.by_name or HANDED_IN in parts.query:
         return with_names(context.connections.gateway, parts, parameters)
-    described = context.run(f"DESCRIBE {parts.query}", parameters_in(parts.query, parameters))
-    return replace(parts, columns=tuple(str(row[0]) for row in described.fetchall()), by_name=False)
+    columns = columns_of_query(context, parts.query, parameters)
+    return replace(parts, columns=tuple(column.name for column in columns), by_name=False)
 
 
 def _load(

@@ -74,6 +74,11 @@ class GroupLoad:
         return self.table.table.shard_key
 
     @property
+    def is_broadcast(self) -> bool:
+        """Whether every group gets every row."""
+        return self.table.table.is_reference
+
+    @property
     def target(self) -> str:
         """The table's name in a group."""
         return ".".join(map(quote_identifier, (self.table.table.schema, self.table.table.name)))
@@ -93,7 +98,7 @@ class GroupLoad:
     def numbered_query(self) -> str:
         """The rows as they travel, each with the number of its part of the table if a key has one."""
         strategy, number = self.table.table.strategy, ""
-        if not (isinstance(strategy, SpreadStrategy) or self.table.table.is_reference):
+        if not (isinstance(strategy, SpreadStrategy) or self.is_broadcast):
             keys = [quote_identifier(name) for name in self.table.table.shard_key]
             number = f", CAST({strategy.shard_sql(keys) if keys else 0} AS USMALLINT) AS {SHARD}"
         return f"SELECT {leaving(self.columns)}{number} FROM ({self.query}\n)"
@@ -169,7 +174,7 @@ def _pieces(
         if not batch.num_rows:
             continue
         pieces: Iterable[tuple[int, Piece]]
-        if job.table.table.is_reference:
+        if job.is_broadcast:
             pieces = [(place, Piece(batch)) for place in range(len(groups))]
         elif is_spread:
             pieces = deal(batch, turn, len(groups))

@@ -1,60 +1,94 @@
-"""MERGE INTO a table over groups: each row of the source goes to the group that can have its partner, which merges.
+"""MERGE INTO a distributed table: the groups get the rows of the source, and each merges them into its part.
 
-That group is told by the condition, which must equate the shard key with columns of the source. So each group has all
-that its part of the statement needs, whatever the source is.
-Leaves to others: dealing the rows out (`loading.py`), what a group does with them.
+If the condition equates the shard key with columns of the source, each row goes to the one group that can have its
+partners. Otherwise all rows are broadcast, and WHEN NOT MATCHED is refused: no group knows whether another has a match.
+Leaves to others: sending the rows (`loading.py`), subqueries in the clauses (`answering.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import field
+from itertools import permutations
+
+from sqlglot import exp
 
 from ....catalog.model import GroupedTable
 from ....errors import NotSupportedError
 from ....gateway.connections.transport import arrived, leaving
 from ....lazy import dataclass
+from ....planner.analysis import conjuncts
+from ....planner.parsing import parse
 from ....results.result import Result
 from ....sql.change import Action, ChangeParts, Clause, Match, Star, parse_change, relation_name
 from ....sql.fingerprint import number_parameters
-from ....sql.lexer import Kind, Lexeme, significant
+from ....sql.lexer import significant
 from ....sql.names import name_at
-from ....sql.parameters import parameters_in
+from ....sql.parameters import check_parameters, parameters_in
 from ....storage.rows import HANDED_IN
 from ....types import Column, Parameters, quote_identifier
+from ...changing.columns import insertable_columns
 from ...changing.job import SHARD
 from ...context import Context
 from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions
-from .changing import Done, begin
+from .answering import brought, localized
+from .changing import Done, begin, check_steady, with_one_instant
+from .feeding import collations_of, columns_of_query, with_collations
 from .loading import GroupLoad, load
+
+_EXACT = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)")
+_TEXT = re.compile(r"VARCHAR|ENUM\(.*\)", re.DOTALL)
+_COMPARED_EXACTLY = {
+    ("SMALLINT", "DOUBLE"),
+    ("INTEGER", "DOUBLE"),
+    ("DATE", "TIMESTAMP"),
+    ("TIMESTAMP", "DATE"),
+    ("TIMESTAMP WITH TIME ZONE", "DATE"),
+    ("TIMESTAMP WITH TIME ZONE", "TIMESTAMP"),
+}
+"""Further pairs of a key's type and a source's, whose comparison never takes two keys for the same value."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Merge(GroupLoad):
-    """head, rest: the statement before and behind its source, which is called `source`. keys: see `_partners`."""
+    """head, tail: the statement before and after its source, which is called `source`.
+
+    keys: the source's columns that equal the shard key; none if rows are broadcast. collations: of its columns.
+    inserts: whether a row without a match may be inserted.
+    """
 
     head: str = ""
-    rest: str = ""
     source: str = ""
     keys: tuple[str, ...] = ()
+    collations: Mapping[str, str] = field(default_factory=dict)
+    inserts: bool = False
 
     @property
     def key_columns(self) -> tuple[str, ...]:
         return self.keys
 
     @property
+    def is_broadcast(self) -> bool:
+        return not self.keys
+
+    @property
     def numbered_query(self) -> str:
+        if self.is_broadcast:
+            return f"SELECT {leaving(self.columns)} FROM ({self.query}\n)"
         strategy = self.table.table.strategy
+        # A value that no key can have matches nothing, in whichever group.
         casts = [
-            f"CAST({quote_identifier(name)} AS {key.type})"
+            f"TRY_CAST({quote_identifier(name)} AS {key.type})"
             for name, key in zip(self.keys, strategy.key, strict=True)
         ]
-        number = f", CAST({strategy.shard_sql(casts)} AS USMALLINT) AS {SHARD}" if casts else ""
-        return f"SELECT {leaving(self.columns)}{number} FROM ({self.query}\n)"
+        number = strategy.shard_sql(casts) if self.inserts else f"coalesce({strategy.shard_sql(casts)}, 0)"
+        return f"SELECT {leaving(self.columns)}, CAST({number} AS USMALLINT) AS {SHARD} FROM ({self.query}\n)"
 
     def insert_of(self, source: str) -> str:
-        rows = f"(SELECT {arrived(self.columns, {})} FROM {source}) AS {quote_identifier(self.source)}"
-        return f"{self.head} {rows} {self.rest}"
+        rows = with_collations(f"SELECT {arrived(self.columns, {})} FROM {source}", self.collations)
+        return f"{self.head} ({rows}) AS {quote_identifier(self.source)} {self.tail}"
 
     @property
     def without_rows(self) -> str:
@@ -69,7 +103,8 @@ def merge(
     context: Context, sessions: GroupSessions, table: GroupedTable, sql: str, parameters: Parameters
 ) -> Result:
     """MERGE. Raises errors.Error."""
-    text = number_parameters(sql)
+    text = with_one_instant(context, number_parameters(sql))
+    check_parameters(text, parameters)
     parts = parse_change(text)
     source = None if parts is None or parts.source is None else relation_name(parts.source.text)
     if parts is None or parts.source is None or parts.source.offset is None or source is None:
@@ -78,23 +113,33 @@ def merge(
             hint="Put the source into parentheses, and give it a name.",
         )
     query = f"{parts.prefix.text}SELECT * FROM {parts.source.text}"
-    described = context.run(f"DESCRIBE {query}", parameters_in(query, parameters)).fetchall()
-    columns = [Column(str(row[0]), str(row[1])) for row in described]
-    keys = _partners(table, parts, source, columns)
-    _check(table, parts, source, columns, keys)
+    columns = columns_of_query(context, query, parameters)
+    collations = collations_of(context, query, parameters_in(query, parameters), columns)
+    keys = _partners(table, parts, source, columns, collations)
+    _check(context, table, parts, source, columns, keys)
     start, end = parts.source.offset, parts.source.offset + len(parts.source.text)
+    tail, asked = localized(context, table, parts.prefix.text, text[end:], parameters)
+    if table.table.is_reference:
+        check_steady(tail)
     job = _Merge(
         table,
         columns,
         query,
         parameters,
         is_here=HANDED_IN in query,
-        tail=text[end:],
+        tail=tail,
         head=text[len(parts.prefix.text) : start],
-        rest=text[end:],
         source=source,
-        keys=tuple(keys[name.lower()] for name in table.table.shard_key),
+        keys=tuple(keys.values()),
+        collations=collations,
+        inserts=any(clause.action is Action.INSERT for clause in parts.clauses),
     )
+    with brought(context, sessions, asked, parameters, sorted(set(table.groups))):
+        return _run(context, sessions, job, parts)
+
+
+def _run(context: Context, sessions: GroupSessions, job: _Merge, parts: ChangeParts) -> Result:
+    table = job.table
     done = Done(table.table.is_reference)
     reached: set[str] = set()
 
@@ -107,92 +152,88 @@ def merge(
     if done.last is None or any(clause.match is Match.BY_SOURCE for clause in parts.clauses):
         for group in sorted(set(table.groups) - reached):
             begun(group)
-            given = parameters_in(job.tail, parameters)
+            given = parameters_in(job.tail, job.parameters)
             done.add(sessions.execute(group, job.without_rows, given, arrow=arrow_wanted(context)))
     return done.result("MERGE")
 
 
 def _partners(
-    table: GroupedTable, parts: ChangeParts, source: str, columns: list[Column]
+    table: GroupedTable, parts: ChangeParts, source: str, columns: list[Column], collated: Collection[str]
 ) -> Mapping[str, str]:
-    """By column of the shard key, folded, the column of the source that the condition equates with it."""
-    ours = {column.name.lower() for column in table.table.columns}
-    theirs = {column.name.lower(): column.name for column in columns}
+    """For each column of the shard key, in order, the source's column that decides it; nothing if one has none."""
+    ours = {column.name.lower(): column for column in table.table.columns}
+    theirs = {column.name.lower(): column for column in columns}
     alias = (parts.alias or parts.target[-1]).lower()
-    found: dict[str, str] = {}
+
+    def name_in(node: exp.Expr, relation: str, own: Collection[str], other: Collection[str]) -> str:
+        if not isinstance(node, exp.Column) or (name := node.name.lower()) not in own:
+            return ""
+        if node.db and (node.db.lower() in (alias, source.lower()) or node.db.lower() in (*own, *other)):
+            return ""  # The field of a struct.
+        return name if (node.table.lower() == relation if node.table else name not in other) else ""
+
+    pairs = []
     if parts.using is not None:
-        named = (
-            one.identifier.lower() for one in significant(parts.using.text) if one.kind is not Kind.SYMBOL
-        )
-        found = {name: theirs[name] for name in named if name in theirs}
-    for one, other in [] if parts.condition is None else _equated(parts.condition.text):
-        for target, partner in ((one, other), (other, one)):
-            is_ours = target[0] == alias if len(target) > 1 else target[-1] in ours - theirs.keys()
-            is_theirs = (
-                partner[0] == source.lower() if len(partner) > 1 else partner[-1] in theirs.keys() - ours
-            )
-            if is_ours and is_theirs and partner[-1] in theirs:
-                found[target[-1]] = theirs[partner[-1]]
-    missing = [name for name in table.table.shard_key if name.lower() not in found]
-    if missing or (not table.table.shard_key and not table.table.is_reference):
-        raise NotSupportedError(
-            "the condition of a MERGE must equate the shard key of a table over groups with columns of the source"
-            + (f": {', '.join(missing)}" if missing else ", and this table has none"),
-            hint="Update and insert the rows by two statements.",
-        )
-    return found
+        pairs = [(one.identifier.lower(),) * 2 for one in significant(parts.using.text)]
+    for term in [] if parts.condition is None else conjuncts(parse(parts.condition.text)):
+        sides = [side.unnest() for side in (term.left, term.right)] if isinstance(term, exp.EQ) else []
+        for one, other in permutations(sides, 2):
+            pairs.append((name_in(one, alias, ours, theirs), name_in(other, source.lower(), theirs, ours)))
+    found = {
+        ours[key].name: theirs[name].name
+        for key, name in pairs
+        if key in ours
+        and name in theirs
+        and theirs[name].name not in collated
+        and _decides_key(theirs[name].type, ours[key].type)
+    }
+    key = table.table.shard_key
+    return {name: found[name] for name in key} if found.keys() >= set(key) else {}
 
 
-def _equated(condition: str) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
-    """The names, folded, on both sides of each `=` that must hold."""
-    terms: list[list[Lexeme]] = [[]]
-    depth = 0
-    lexemes = significant(condition)
-    while len(lexemes) > 2 and lexemes[0].text == "(" and lexemes[-1].text == ")":
-        lexemes = lexemes[1:-1]
-    for lexeme in lexemes:
-        depth += {"(": 1, ")": -1}.get(lexeme.text, 0)
-        if depth == 0 and lexeme.upper == "OR":
-            return []
-        if depth == 0 and lexeme.upper == "AND":
-            terms.append([])
-        else:
-            terms[-1].append(lexeme)
-    found = []
-    for term in terms:
-        one = name_at(term, 0)
-        other = (
-            None
-            if one is None or len(term) <= one[1] or term[one[1]].text != "="
-            else name_at(term, one[1] + 1)
-        )
-        if one is not None and other is not None and other[1] == len(term):
-            found.append((_folded(one[0]), _folded(other[0])))
-    return found
-
-
-def _folded(name: tuple[str, ...]) -> tuple[str, ...]:
-    return tuple(part.lower() for part in name[-2:])
+def _decides_key(source: str, key: str) -> bool:
+    """Whether a value of the source's type can equal only the key to which it is cast: 1 equals both '1' and '01'."""
+    return (
+        source in (key, '"NULL"')
+        or _TEXT.fullmatch(source) is not None
+        or all(map(_EXACT.fullmatch, (source, key)))
+        or (key, source) in _COMPARED_EXACTLY
+    )
 
 
 def _check(
-    table: GroupedTable, parts: ChangeParts, source: str, columns: list[Column], keys: Mapping[str, str]
+    context: Context,
+    table: GroupedTable,
+    parts: ChangeParts,
+    source: str,
+    columns: list[Column],
+    keys: Mapping[str, str],
 ) -> None:
-    """Refuse clauses that would give a row another shard key than that of its partner."""
+    """Refuse clauses that a group cannot decide alone, or that would put a row into the wrong group."""
+    if table.table.is_reference:
+        return
+    if not keys and any(
+        clause.match is Match.BY_TARGET and clause.action is not Action.NOTHING for clause in parts.clauses
+    ):
+        names = ", ".join(table.table.shard_key) or "this table has none"
+        raise NotSupportedError(
+            f"MERGE with WHEN NOT MATCHED must equate the shard key of a distributed table ({names}) with columns"
+            " of the source",
+            hint="Cast them to the key's types in the source, without a collation, or use UPDATE and INSERT.",
+        )
+    insertable = [one.column.name for one in insertable_columns(context.gateway, table.table)]
     for clause in parts.clauses:
         for name in table.table.shard_key:
-            key = keys[name.lower()]
-            if clause.action is Action.UPDATE and not _sets(clause, name):
-                continue
-            if clause.action in (Action.UPDATE, Action.INSERT) and _given(
-                table, clause, name, columns
-            ) not in (
-                (key.lower(),),
-                (source.lower(), key.lower()),
+            if clause.action is not Action.INSERT and not (
+                clause.action is Action.UPDATE and _sets(clause, name)
             ):
+                continue
+            key = keys.get(name, "").lower()
+            if not key or _given(insertable, clause, name, columns) not in ((key,), (source.lower(), key)):
                 raise NotSupportedError(
-                    f'a MERGE over groups must give "{name}" what its condition compares with it',
-                    hint=f"That is {source}.{quote_identifier(key)}: a row with another key would have to move.",
+                    f'MERGE can give the shard key "{name}" of a distributed table only the source column that its'
+                    " condition equates with it",
+                    hint="A row with another key would move to another group: use UPDATE or INSERT for it.",
                 )
 
 
@@ -200,15 +241,15 @@ def _sets(clause: Clause, name: str) -> bool:
     return clause.star is not None or name.lower() in (column.lower() for column in clause.columns or ())
 
 
-def _given(table: GroupedTable, clause: Clause, name: str, columns: list[Column]) -> tuple[str, ...]:
+def _given(insertable: Sequence[str], clause: Clause, name: str, columns: list[Column]) -> tuple[str, ...]:
     """The name, folded, of what an INSERT puts into a column of the shard key; nothing if it is no name."""
     if clause.star is Star.NAME:
         return (name.lower(),)
-    listed = clause.columns or tuple(column.name for column in table.table.columns)
+    listed = clause.columns or insertable
     at = next((at for at, column in enumerate(listed) if column.lower() == name.lower()), -1)
     if clause.star is not None:
         return (columns[at].name.lower(),) if 0 <= at < len(columns) else ()
     value = clause.values[at] if 0 <= at < len(clause.values) else None
     lexemes = [] if value is None else significant(value.text)
     found = name_at(lexemes, 0)
-    return _folded(found[0]) if found is not None and found[1] == len(lexemes) else ()
+    return tuple(map(str.lower, found[0])) if found is not None and found[1] == len(lexemes) else ()

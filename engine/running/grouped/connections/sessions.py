@@ -35,6 +35,8 @@ if TYPE_CHECKING:
     from ...context import Context
 
 _UNKNOWN: Setting = ("", None)
+_READ_ONLY = "default_transaction_read_only"
+"""Enforced by the coordinator alone, which knows whether BEGIN READ WRITE has overridden it."""
 _PAUSE_S = 0.02
 _TIMEOUT_S = 10.0
 """How long a statement waits for a group that cannot be reached, as in a failover."""
@@ -46,7 +48,7 @@ class GroupSessions:
     changed: the groups in which the open transaction has changed something. still: those in which it holds a
     snapshot for a query. read_by: by group, the sessions that read it in the place of these until `roll_back`.
     used_last: by group, the node at which the session has; None for the primary. own_settings: beside the session's.
-    planned: the tables of the statement that runs.
+    planned: the tables of the statement that runs. snapshot_of: the transaction in which HOLD SNAPSHOT is in effect.
     """
 
     def __init__(
@@ -59,6 +61,7 @@ class GroupSessions:
         self.read_by: dict[str, GroupSessions] = {}
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
         self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
+        self.snapshot_of: object = None
         self.forms = KnownForms()
         self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, PrimarySession] = {}
@@ -126,7 +129,7 @@ class GroupSessions:
             self.used_last[group] = None
         told = self._told[group]
         for name, setting in (settings(self._context) | self.own_settings).items():
-            if told.get(name) != setting:
+            if name != _READ_ONLY and told.get(name) != setting:
                 session.execute(statement(self._context, name, setting)).close()
                 told[name] = setting
         self.planned.check_if_moved()

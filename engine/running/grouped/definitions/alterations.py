@@ -8,6 +8,7 @@ from __future__ import annotations
 from ....catalog.definition import Shape, check_keys
 from ....catalog.model import GroupedTable, Table
 from ....errors import NotSupportedError
+from ....gateway.names import check_name
 from ....shards.definitions import default_name
 from ....sql.classify import StatementKind
 from ....sql.constraints import (
@@ -22,14 +23,20 @@ from ....sql.lexer import Lexeme, significant
 from ....sql.names import name_at, object_name
 from ....sql.statement import Statement
 from ....types import INTEGER_TYPES, quote_identifier
+from ...context import Context
 from ...defining.added_unique import item_added
+from ...defining.alter import check_draws
 from ...defining.foreign_keys import check_within_group
 from ..changes.changing import check_steady
 
 
-def check(one: GroupedTable, statement: Statement) -> None:
-    """Refuse what each group would take, and all groups together cannot keep. Raises NotSupportedError."""
+def check(context: Context, one: GroupedTable, statement: Statement) -> None:
+    """Refuse what each group would take, and all groups together cannot keep. Raises errors.Error."""
     table, rest = one.table, _behind_name(statement.text)
+    if (name := renamed_table(statement.text)) is not None and name.lower() != table.name.lower():
+        check_name(context.gateway, table.schema, name, or_replace=False)
+    if rest and rest[0].upper == "ALTER":
+        check_draws(context.connections, statement.text, rest)
     keys: tuple[tuple[str, ...], ...] = ()
     if statement.kind is StatementKind.CREATE_INDEX:
         lexemes = significant(statement.text)

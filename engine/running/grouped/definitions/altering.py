@@ -50,7 +50,7 @@ _STEP_S = 0.02
 
 def alter(context: Context, statement: Statement, table: GroupedTable) -> Result:
     """Run a statement that changes the definition of one table. Raises errors.Error."""
-    check(table, statement)
+    check(context, table, statement)
     gateway, sessions = context.gateway, sessions_of(context)
     in_transaction = context.connections.transactions.explicit is not None
     with defining_in(context, statement, table.groups):

@@ -19,7 +19,7 @@ from math import ceil
 from typing import TYPE_CHECKING
 
 from ....catalog.model import GroupedTable, Stray, Table, TableState
-from ....errors import Error, NotSupportedError, ProgrammingError
+from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
 from ....gateway.composed import at_position, numbered_from, shown_as
 from ....results.result import Result
 from ....sharding import Strategy
@@ -296,6 +296,8 @@ def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
         target = ".".join(map(quote_identifier, (stray.schema, stray.name)))
         try:
             sessions.execute(stray.group, f"DROP TABLE IF EXISTS {target}").close()
+        except QueryCanceledError:
+            break
         except Error as error:
             if error.sqlstate != "42704":  # The group itself is gone.
                 continue

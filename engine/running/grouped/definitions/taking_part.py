@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from ....errors import NotSupportedError
 from ....sql.isolation import Isolation
@@ -24,9 +25,17 @@ from ..transactions.moments import enter
 @contextmanager
 def defining_in(context: Context, statement: Statement, groups: Iterable[str]) -> Iterator[None]:
     """While a statement changes definitions in these groups, with the write lock. Raises errors.Error."""
-    take_part(context, groups)
-    with changing_definitions(context, statement):
+    names = sorted(set(groups))
+    take_part(context, names)
+    with changing_definitions(context, statement, wait=partial(_wait_for_transactions, context, names)):
         yield
+
+
+def _wait_for_transactions(context: Context, groups: Iterable[str]) -> None:
+    """Wait for the transactions that other nodes have open in these groups, while nothing is decided yet."""
+    for group in groups:
+        # Any DDL waits for them, and this one changes nothing.
+        sessions_of(context).execute(group, DECISIONS, is_harmless=True).close()
 
 
 def take_part(context: Context, groups: Iterable[str]) -> None:

@@ -18,6 +18,7 @@ from ....sql.fingerprint import lately, number_parameters
 from ....sql.lexer import significant
 from ....sql.locking import LockTable, parse_lock, without_row_locks
 from ....sql.names import folded, name_at, object_name
+from ....sql.references import Sort, references
 from ....sql.several import dropped_names, truncated_names
 from ....sql.statement import Statement
 from ....sql.target import name_of_target
@@ -140,6 +141,15 @@ def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
     if len(name) == 1 and folded(name[0]) in context.temporaries:
         return None
     return context.gateway.find_grouped(name)
+
+
+def called_macro(context: Context, sql: str) -> str | None:
+    """The name of a user's macro that a text calls. Groups do not have it, or have a built-in function of that name."""
+    if not context.has_own_macros and not context.gateway.has_macros:
+        return None
+    temporary = context.connections.transactions.definitions.temporary_texts
+    calls = (one.name[-1].lower() for one in references(significant(sql)).names if one.sort is Sort.FUNCTION)
+    return next((name for name in calls if name in temporary or context.gateway.has_macro(name)), None)
 
 
 def _query_in(context: Context, statement: Statement) -> str:

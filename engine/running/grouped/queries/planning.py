@@ -21,6 +21,7 @@ from ....types import Parameters
 from ...context import Context
 from ...reading.queries import cache_key
 from ..connections.sessions import GroupSessions
+from ..names.naming import called_macro
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
@@ -92,6 +93,8 @@ def plan_over(
     allowed = frozenset({Tier.GATHER}) if as_written else frozenset(Tier)
     if "COLLATE" in sql.upper() or any(context.collations.has(one.table) for one in tables):
         allowed -= {Tier.SPLIT}  # What groups have made of their rows would arrive without its collation.
+    if called_macro(context, sql) is not None:
+        allowed -= {Tier.ROUTE}
     with context.binder.given(parameters) as binder:
         planned = plan_query(sql, parameters, catalog, binder, allowed, moving)
         if planned.plan.tier is Tier.ROUTE and _reads_here(groups, planned.plan):

@@ -12,7 +12,7 @@ import time
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import field
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from ....errors import Error, QueryCanceledError
@@ -27,20 +27,22 @@ if TYPE_CHECKING:
 
 _PATIENCE_S = 1.0
 """Nobody looks for deadlocks on behalf of a statement that has run for less time."""
+_NEVER = datetime.min.replace(tzinfo=UTC)
+"""A session without a transaction is never the victim."""
 _LABEL = re.compile(r"\S+/s\d+(?!\S)")
 _WAITS = (
     "SELECT one.transaction, session, application, begun_at, blocked_by"
-    " FROM duckraft.transactions AS one JOIN duckraft.sessions USING (session)"
-    " WHERE one.transaction IS NOT NULL AND NOT contains(session, ': ')"  # Those are a group's, as HOME lists them.
+    " FROM duckraft.sessions LEFT JOIN duckraft.transactions AS one USING (session)"
+    " WHERE NOT contains(session, ': ')"  # Those are a group's, as HOME lists them.
 )
 
 
 @dataclass(slots=True)
 class Waiting:
-    """What a session waits for. since: when the first of its transactions began. transactions: those that wait, with
-    those in their way."""
+    """What a session waits for. since: when the first of its transactions began, if it has any. transactions: those
+    that wait, with those in their way."""
 
-    since: datetime
+    since: datetime | None = None
     transactions: set[tuple[str, str]] = field(default_factory=set)
     blockers: set[str] = field(default_factory=set)
 
@@ -49,10 +51,11 @@ def end_deadlocks(context: Context) -> int:
     """Have those sessions of this node give way that are the youngest of a circle; how many. Raises errors.Error."""
     gateway, now = context.gateway, time.time()
     here = None if gateway.cluster is None else gateway.cluster.node
+    in_transaction = {one.session for one in list(gateway.transactions.active.values())}  # DDL has one, too.
     running = {
         _who(gateway, here, member.name, member.client.application): member
         for member in gateway.sessions.members()
-        if member.is_running and member.transaction is not None and now - member.since > _PATIENCE_S
+        if member.is_running and member.name in in_transaction and now - member.since > _PATIENCE_S
     }
     if not running or not gateway.catalog.grouped:
         return 0
@@ -85,18 +88,20 @@ def _waits(context: Context) -> dict[str, Waiting]:
         with suppress(Error):
             rows = sessions_of(context).execute(group, _WAITS).fetchall()
             primary = _primary(context.gateway)
-            who = {
-                str(transaction): _who(context.gateway, primary, session, application or "")
+            who = {  # An advisory lock is owned by a session, all others by a transaction.
+                str(owner): _who(context.gateway, primary, session, application or "")
                 if group == HOME
                 else str(application).split(" ", 1)[0]
                 for transaction, session, application, *_ in rows
+                for owner in (session, transaction or session)
             }
-            for transaction, _, _, begun_at, blockers in rows:
-                one = found.setdefault(who[transaction], Waiting(begun_at))
-                one.since = min(one.since, begun_at)
-                for blocker in blockers:
+            for transaction, session, _, begun_at, blockers in rows:
+                one = found.setdefault(who[session], Waiting())
+                if transaction is not None:
+                    one.since = min(one.since or begun_at, begun_at)
+                for blocker in blockers or ():
                     if blocker in who:
-                        one.transactions.add((transaction, blocker))
+                        one.transactions.add((transaction or session, blocker))
                         one.blockers.add(who[blocker])
     return found
 
@@ -122,7 +127,7 @@ def _victim(waits: Mapping[str, Waiting], start: str) -> str | None:
                 circle = [who]
                 while circle[-1] != start:
                     circle.append(came_from[circle[-1]])
-                return max(circle, key=lambda one: (waits[one].since, one))
+                return max(circle, key=lambda one: (waits[one].since or _NEVER, one))
             if blocker not in came_from:
                 came_from[blocker] = who
                 reached.append(blocker)

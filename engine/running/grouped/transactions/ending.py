@@ -14,9 +14,19 @@ from ....groups.commits import PREFIX
 from ....groups.steps import HOME
 from ....results.result import Result
 from ....sql.isolation import Isolation
-from ....sql.transaction import Commit, Prepare, Release, Rollback, RollbackTo, Savepoint, parse_transaction
+from ....sql.transaction import (
+    Commit,
+    HoldSnapshot,
+    Prepare,
+    Release,
+    Rollback,
+    RollbackTo,
+    Savepoint,
+    parse_transaction,
+)
 from ....storage import interruption
 from ....transactions.transaction import State
+from ...transactions import snapshot_under_locks
 from ..connections.home import transact_at_home
 from ..connections.sessions import sessions_of
 from .beside import tables_at_home
@@ -35,7 +45,9 @@ def is_about_groups(context: Context, statement: Statement) -> bool:
     sessions = context.group_sessions
     if sessions is not None and sessions.begun:
         return True
-    return bool(context.gateway.catalog.grouped) and not context.client.node and PREFIX in statement.text
+    if not context.gateway.catalog.grouped or context.client.node:
+        return False
+    return PREFIX in statement.text or "SNAPSHOT" in statement.text.upper()
 
 
 def transact(context: Context, statement: Statement) -> Result:
@@ -56,7 +68,21 @@ def transact(context: Context, statement: Statement) -> Result:
             for group in sorted(sessions.begun):
                 sessions.execute(group, statement.text).close()
             return result
+        case HoldSnapshot(is_on) if transaction is not None:
+            if is_on and sessions.changed and transaction.isolation is Isolation.REPEATABLE_READ:
+                raise snapshot_under_locks()
+            is_held = is_on and transaction.isolation is not Isolation.SERIALIZABLE
+            sessions.snapshot_of = transaction if is_held else None
     return transact_at_home(context, statement.text)
+
+
+def check_holds_no_snapshot(context: Context, sessions: GroupSessions) -> None:
+    """Refuse a query of distributed tables after HOLD SNAPSHOT, which the groups take no part in."""
+    if sessions.snapshot_of is not None and sessions.snapshot_of is context.connections.transactions.explicit:
+        raise NotSupportedError(
+            "distributed tables cannot be read after HOLD SNAPSHOT",
+            hint="A REPEATABLE READ transaction sees all groups as of its first statement.",
+        )
 
 
 def _commit(context: Context, sessions: GroupSessions, transaction: Transaction, *, chain: bool) -> Result:

@@ -68,3 +68,16 @@ def test_a_table_with_two_constraints_needs_the_columns_named(session: Session) 
         error_of(session, "INSERT INTO two VALUES (1, 1) ON CONFLICT DO UPDATE SET k = 2").sqlstate == "42000"
     )
     assert session.execute("INSERT INTO two VALUES (1, 1) ON CONFLICT (k) DO UPDATE SET k = 2").rowcount == 1
+
+
+@pytest.mark.parametrize(
+    ("prefix", "value", "expected"),
+    [
+        ("", "(SELECT sum(a) FROM t)", [15, 15]),
+        ("", "(SELECT sum(a) FROM t AS other WHERE other.k <= excluded.k)", [10, 15]),
+        ("WITH t AS (SELECT 9 AS a)", "(SELECT sum(a) FROM t)", [9, 9]),
+    ],
+)
+def test_a_subquery_reads_all_shards(session: Session, prefix: str, value: str, expected: list[int]) -> None:
+    session.execute(f"{prefix} INSERT INTO main.t (k) VALUES (4), (5) ON CONFLICT DO UPDATE SET a = {value}")
+    assert [a for (a,) in rows(session, "SELECT a FROM t WHERE k > 3 ORDER BY k")] == expected

@@ -37,8 +37,7 @@ def test_rows_meet_their_partners(session: Session, plain: duckdb.DuckDBPyConnec
 @pytest.mark.parametrize(
     "sql",
     [
-        f"MERGE INTO t USING {SOURCE} ON t.v = n.v WHEN MATCHED THEN DELETE",
-        f"MERGE INTO t USING {SOURCE} ON t.id = n.id OR t.v = n.v WHEN MATCHED THEN DELETE",
+        f"MERGE INTO t USING {SOURCE} ON t.v = n.v {UPSERT} (id) VALUES (n.id)",
         f"MERGE INTO t USING {SOURCE} ON t.id = n.id {UPSERT} (id) VALUES (n.id + 1)",
         f"MERGE INTO t USING {SOURCE} ON t.id = n.id WHEN MATCHED THEN UPDATE SET id = 5",
     ],
