@@ -307,7 +307,7 @@ class Session:
 
     def _begin(self, sql: str, parameters: Parameters) -> Running:
         """A statement begins, which can be cancelled from now on, and is noted in the context's `execution`."""
-        running = Running(self.context.connections.interrupt, self.context.statement_timeout_s)
+        running = Running(self.context.connections.interrupt, self.context.timeout_s)
         statement = masked(sql)
         self.context.limits.enter(running)
         self._running = running

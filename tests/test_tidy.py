@@ -25,6 +25,7 @@ SAYS_NOTHING = {"common", "helper", "helpers", "misc", "util", "utils"}
 
 BEYOND_ONE_MODULE = {
     "tests/engine/access/test_escapes.py",
+    "tests/engine/access/test_limits.py",
     "tests/engine/access/test_long_inserts.py",
     "tests/engine/access/test_names_of_files.py",
     "tests/engine/admin/test_surfaces.py",

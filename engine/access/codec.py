@@ -51,6 +51,7 @@ def _role_to_json(role: Role) -> dict[str, Any]:
     # Versions that know no settings of roles open a file in which no role has any.
     settings = {"settings": dict(sorted(role.settings.items()))} if role.settings else {}
     identity = {"identity": role.identity} if role.identity != role.name else {}
+    limit = {"statement_limit_ms": role.statement_limit_ms} if role.statement_limit_ms else {}
     return {
         "name": role.name,
         "verifier": None if role.verifier is None else str(role.verifier),
@@ -62,25 +63,31 @@ def _role_to_json(role: Role) -> dict[str, Any]:
         "system": sorted(role.system),
         **settings,
         **identity,
+        **limit,
     }
 
 
 def _role_from_json(value: Any) -> Role:
-    limit, until = value["connection_limit"], value["valid_until"]
-    if limit is not None and (not isinstance(limit, int) or isinstance(limit, bool)):
-        raise ValueError("a connection limit is not a number")
+    until = value["valid_until"]
     return Role(
         name=_text(value["name"]),
         verifier=None if value["verifier"] is None else _verifier(value["verifier"]),
         login=_boolean(value["login"]),
         superuser=_boolean(value["superuser"]),
-        connection_limit=limit,
+        connection_limit=_limit(value["connection_limit"]),
         valid_until=None if until is None else datetime.fromisoformat(_text(until)),
         members_of=frozenset(_text(name) for name in _list(value["members_of"])),
         system=frozenset(Right(right) for right in _list(value["system"])),
         settings={_text(name): _text(setting) for name, setting in dict(value.get("settings", {})).items()},
         identity=_text(value.get("identity", "")),
+        statement_limit_ms=_limit(value.get("statement_limit_ms")),
     )
+
+
+def _limit(value: Any) -> int | None:
+    if value is not None and (not isinstance(value, int) or isinstance(value, bool)):
+        raise ValueError(f"found {value!r} where a limit should be")
+    return value
 
 
 def _verifier(text: Any) -> Verifier:

@@ -18,7 +18,7 @@ SETTINGS = (
     | OPERATORS_SETTINGS
     | words(
         """
-        duckraft_binding duckraft_catalog_version duckraft_switches
+        duckraft_binding duckraft_catalog_version duckraft_switches duckraft_revocable_reads
         archive archive_backup_interval archive_key_file archive_retention
         balancing balancing_interval shard_load_limit shard_size_limit
         statement_timeout lock_timeout transaction_timeout idle_in_transaction_session_timeout

@@ -60,6 +60,8 @@ class Role:
     system: frozenset[Right] = frozenset()
     settings: Mapping[str, str] = field(default_factory=dict)
     identity: str = ""
+    statement_limit_ms: int | None = None
+    """How long each statement of it and of its members may run; None for any time."""
 
     def __post_init__(self) -> None:
         if not self.identity:
@@ -130,6 +132,13 @@ class Access:
         known = (self.roles.get(one) for one in self.acting_as(name))
         return any(role is not None and right in role.system for role in known)
 
+    def statement_limit_ms(self, name: str) -> int | None:
+        """The lowest limit of a role and of those that it is a member of. Superusers have none."""
+        known = () if self.is_superuser(name) else (self.roles.get(one) for one in self.acting_as(name))
+        return min(
+            (role.statement_limit_ms for role in known if role and role.statement_limit_ms), default=None
+        )
+
     def owns(self, name: str, target: Object) -> bool:
         """Whether a role owns an object, or may do what its owner may."""
         return self.is_superuser(name) or self.owners.get(target) in self.acting_as(name)
@@ -140,6 +149,11 @@ class Access:
             return True
         granted = self.grants.get(target, {})
         return any(right in granted.get(one, ()) for one in self.acting_as(name))
+
+    def may_write(self, name: str, target: Object) -> bool:
+        """Whether a role may change rows of a table in any way."""
+        rights = (TableRight.INSERT, TableRight.UPDATE, TableRight.DELETE, TableRight.TRUNCATE)
+        return any(self.may_on(name, target, right) for right in rights)
 
     def with_role(self, role: Role) -> Access:
         """With a role added, or put in the place of the one of that name."""

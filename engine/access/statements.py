@@ -1,7 +1,7 @@
 """CREATE, ALTER and DROP of roles, GRANT, REVOKE, OWNER TO: from their text to values.
 
     CREATE USER|ROLE [IF NOT EXISTS] name [WITH] [PASSWORD 'text'|NULL] [[NO]LOGIN] [[NO]SUPERUSER]
-        [CONNECTION LIMIT n] [VALID UNTIL 'time'] [IN ROLE name, …]
+        [CONNECTION LIMIT n] [STATEMENT LIMIT 'duration'|NULL] [VALID UNTIL 'time'] [IN ROLE name, …]
     ALTER USER|ROLE name [WITH] the same, or RENAME TO name
     ALTER USER|ROLE name SET setting TO|= value|DEFAULT, or RESET setting|ALL
     DROP USER|ROLE [IF EXISTS] name, …
@@ -23,6 +23,7 @@ from typing import Any
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from ..sql.durations import milliseconds
 from ..sql.lexer import Kind
 from ..sql.words import Words
 from .rights import Right, TableRight
@@ -30,7 +31,8 @@ from .roles import NEW_SEQUENCES, NEW_TABLES
 
 _ROLE_USAGE = (
     "CREATE USER name [PASSWORD 'text'] [[NO]LOGIN] [[NO]SUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
-    " [IN ROLE name]; ALTER USER takes the same, RENAME TO, SET setting = value and RESET setting."
+    " [STATEMENT LIMIT 'duration'] [IN ROLE name]; ALTER USER takes the same, RENAME TO, SET setting = value and"
+    " RESET setting."
 )
 _GRANT_USAGE = (
     f"GRANT {' | '.join(TableRight)} | ALL ON [TABLE] name TO role; GRANT {' | '.join(Right)} | ALL ON SYSTEM TO role;"
@@ -235,6 +237,8 @@ def _options(words: Words) -> tuple[dict[str, Any], tuple[str, ...]]:
             changes["password"] = _password(words)
         elif words.take("CONNECTION", "LIMIT"):
             changes["connection_limit"] = _limit(words)
+        elif words.take("STATEMENT", "LIMIT"):
+            changes["statement_limit_ms"] = _statement_limit_ms(words)
         elif words.take("VALID", "UNTIL"):
             changes["valid_until"] = _time(words)
         elif words.take("IN", "ROLE"):
@@ -265,6 +269,10 @@ def _limit(words: Words) -> int | None:
     if is_negative:
         return None
     return min(int(lexeme.text[:9]), _MOST_CONNECTIONS)
+
+
+def _statement_limit_ms(words: Words) -> int | None:
+    return None if words.take("NULL") else milliseconds(words.value(), "STATEMENT LIMIT") or None
 
 
 def _time(words: Words) -> datetime | None:

@@ -40,6 +40,7 @@ class UserInfo:
     member_of: list[str]
     system_rights: list[str]
     settings: list[str] = field(default_factory=list)
+    statement_limit_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

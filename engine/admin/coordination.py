@@ -13,11 +13,13 @@ from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
+from ..access.rights import Right
 from ..coordination import locks as leased
 from ..coordination.cluster_settings import setting_named
 from ..coordination.store import TTL_MAX_S, Store
 from ..errors import LockTimeoutError, NotSupportedError, ProgrammingError, StoreUnavailableError
 from ..gateway.gateway import Gateway
+from ..gateway.sessions import Client
 from ..lazy import dataclass
 from ..results.result import Result
 from ..sql.lexer import Kind, significant
@@ -71,10 +73,11 @@ class AdvisoryLock:
 
 
 class ResourceLocks:
-    """The advisory locks of a database. Safe for threads."""
+    """The advisory locks of a database. Safe for threads. client: who uses them; None for the embedding program."""
 
-    def __init__(self, gateway: Gateway) -> None:
+    def __init__(self, gateway: Gateway, client: Client | None = None) -> None:
         self._gateway = gateway
+        self._client = client or Client()
 
     def acquire(
         self,
@@ -98,6 +101,7 @@ class ResourceLocks:
         if ttl_s is not None:
             _check_leased(mode, ttl_s)
         holder = f"program {next(_OWNERS)}" if owner is None else owner
+        self._check_may_use(name, token)
         if ttl_s is not None and token is not None:
             renewed = leased.renew(self._gateway.coordination, name, token, ttl_s)
             if renewed is not None:
@@ -138,8 +142,10 @@ class ResourceLocks:
     ) -> None:
         """Give back what one `acquire` of this owner took; without a mode, an exclusive lock first.
 
-        token: of a lock with a time to live, whoever took it. Raises ProgrammingError (55000) if there is no such lock.
+        token: of a lock with a time to live, whichever session took it. Raises ProgrammingError: 55000 if there is no
+        such lock, 42501 if it is another role's.
         """
+        self._check_may_use(name, token)
         if token is not None:
             if leased.give_back(self._gateway.coordination, name, token):
                 return
@@ -158,6 +164,20 @@ class ResourceLocks:
             " See SHOW LOCKS.",
         )
 
+    def _check_may_use(self, name: str, token: int | None) -> None:
+        """Raise ProgrammingError (42501) for the token of another role's lock, unless the client may OPERATE."""
+        access, client = self._gateway.access, self._client
+        if token is None or not access.has_users or access.may_everything(client):
+            return
+        held = leased.holder(self._gateway.coordination, name)
+        is_foreign = held is not None and held.token == token and held.role not in (None, client.identity)
+        if is_foreign and not access.rules.may(client.user, Right.OPERATE):
+            raise ProgrammingError(
+                f"permission denied: the lock on resource '{name}' belongs to another role",
+                sqlstate="42501",
+                hint="The role that took it may renew or release it, and those with the OPERATE privilege.",
+            )
+
     def _take_leased(
         self, name: str, holder: str, ttl_s: float | None, token: int | None, ends_at: float | None
     ) -> int:
@@ -173,7 +193,7 @@ class ResourceLocks:
                 if held is None or held.token == token:
                     return 0
             else:
-                taken = leased.take(store, name, owner, ttl_s, time.time())
+                taken = leased.take(store, name, owner, ttl_s, time.time(), self._client.identity)
                 if taken is not None:
                     return taken.token
             if ends_at is not None and time.monotonic() >= ends_at:

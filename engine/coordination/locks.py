@@ -1,11 +1,12 @@
 """Locks with a time to live. The coordination store keeps them, so that they outlive sessions, nodes and failovers.
 
 Whoever takes one gets a *token*, which is higher than those of all who had the lock before: what the lock is for can
-refuse a former owner who does not know yet that it is another's (a fencing token). Who has the token can have the lock
-live longer and give it back, from anywhere.
+refuse a former owner who does not know yet that it is another's (a fencing token). The token names the lock for
+renewing and releasing it, from anywhere. It is no secret: tokens are consecutive numbers.
 
 Promises: a lock has one owner at a time, and lives for at least its time. The store's clock counts.
-Leaves to others: waiting for a lock, and those without a time to live (`duckraft.engine.admin.coordination`).
+Leaves to others: waiting for a lock, who may use a token, and locks without a time to live
+(`duckraft.engine.admin.coordination`).
 """
 
 from __future__ import annotations
@@ -23,7 +24,10 @@ PREFIX = b"locks/"
 
 @dataclass(frozen=True, slots=True)
 class LeasedLock:
-    """A lock that somebody has. owner: for people. since: when it was taken, in seconds since 1970."""
+    """A lock that somebody has. owner: for people. since: when it was taken, in seconds since 1970.
+
+    role: the identity of the role that took it; empty for no user, None if an earlier version took it.
+    """
 
     name: str
     owner: str
@@ -31,11 +35,14 @@ class LeasedLock:
     ttl_s: float
     since: float
     lease: int
+    role: str | None
 
 
-def take(store: Store, name: str, owner: str, ttl_s: float, since: float) -> LeasedLock | None:
+def take(
+    store: Store, name: str, owner: str, ttl_s: float, since: float, role: str = ""
+) -> LeasedLock | None:
     """A lock that nobody has; None if somebody does. Raises StoreUnavailableError."""
-    return _put(store, name, owner, ttl_s, since, absent(_key(name)))
+    return _put(store, name, owner, ttl_s, since, role, absent(_key(name)))
 
 
 def renew(store: Store, name: str, token: int, ttl_s: float) -> LeasedLock | None:
@@ -44,7 +51,7 @@ def renew(store: Store, name: str, token: int, ttl_s: float) -> LeasedLock | Non
     if held is None or held.token != token:
         return None
     is_held = Compare(_key(name), Aspect.CREATE_REVISION, Relation.EQUAL, token)
-    return _put(store, name, held.owner, ttl_s, held.since, is_held, token)
+    return _put(store, name, held.owner, ttl_s, held.since, held.role, is_held, token)
 
 
 def give_back(store: Store, name: str, token: int) -> bool:
@@ -73,11 +80,12 @@ def _put(
     owner: str,
     ttl_s: float,
     since: float,
+    role: str | None,
     condition: Compare,
     token: int | None = None,
 ) -> LeasedLock | None:
     lease = store.grant(ttl_s)
-    value = json.dumps({"owner": owner, "ttl_s": lease.ttl_s, "since": since}).encode()
+    value = json.dumps({"owner": owner, "ttl_s": lease.ttl_s, "since": since, "role": role}).encode()
     try:
         outcome = store.commit(Transaction((condition,), (Put(_key(name), value, lease.id),)))
     except BaseException:
@@ -87,7 +95,7 @@ def _put(
     if not outcome.succeeded:
         store.revoke(lease.id)
         return None
-    return LeasedLock(name, owner, token or outcome.revision, lease.ttl_s, since, lease.id)
+    return LeasedLock(name, owner, token or outcome.revision, lease.ttl_s, since, lease.id, role)
 
 
 def _key(name: str) -> bytes:
@@ -98,5 +106,11 @@ def _lock(entry: KeyValue) -> LeasedLock:
     fields = json.loads(entry.value)
     name = unquote(entry.key.removeprefix(PREFIX).decode())
     return LeasedLock(
-        name, fields["owner"], entry.create_revision, fields["ttl_s"], fields["since"], entry.lease
+        name,
+        fields["owner"],
+        entry.create_revision,
+        fields["ttl_s"],
+        fields["since"],
+        entry.lease,
+        fields.get("role"),
     )

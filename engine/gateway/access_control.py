@@ -17,9 +17,11 @@ from threading import Lock
 from typing import TYPE_CHECKING
 
 from ..access.audit import AuditLog
-from ..access.roles import PUBLIC, Access, Role
+from ..access.rights import Right
+from ..access.roles import PUBLIC, RELATION, Access, Role
 from ..catalog.model import Catalog
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
+from ..lazy import dataclass
 from ..storage import duck
 from . import closed_files
 from .sessions import Client
@@ -35,6 +37,14 @@ EMBEDDED = "embedded"
 _ASK_S = 1.0
 """How long other nodes may take to tell how many sessions a role has."""
 LOST = "terminating connection: its user was dropped or renamed, or may log in no more"
+
+
+@dataclass(frozen=True, slots=True)
+class _Limits:
+    """statement_s: a user's STATEMENT LIMIT. writes: whether it may change or create any table."""
+
+    statement_s: float | None
+    writes: bool
 
 
 class AccessControl:
@@ -54,6 +64,7 @@ class AccessControl:
         self.on_lost: Callable[[], None] = lambda: None
         """Called when some who have logged in may not be there any more; set by the server, which hangs up on them."""
         self._counted: tuple[Access | None, bool] = (None, False)
+        self._limits: tuple[Access | None, dict[str, _Limits]] = (None, {})
         self.of_roles = self
         """That of the database in which roles are changed: all databases of a server have those of its main one."""
         self._followers: set[AccessControl] = set()
@@ -185,6 +196,31 @@ class AccessControl:
             return self.allow_files and not self.has_users
         role = self.role_of(client)
         return role is not None and role.superuser
+
+    def may_write(self, client: Client, table: tuple[str, str] | None = None) -> bool:
+        """Whether a client may change rows of a table, or for None of any: it has other ways to block writers then."""
+        if not self.has_users or self.may_everything(client):
+            return True
+        if table is None:
+            return self._limits_of(client).writes
+        return self.rules.may_write(client.user, (RELATION, *table))
+
+    def statement_limit_s(self, client: Client) -> float | None:
+        """How long a client's statements may run at most, whatever its session sets; None for any time."""
+        return self._limits_of(client).statement_s
+
+    def _limits_of(self, client: Client) -> _Limits:
+        """Computed once for each version of the roles: every statement asks."""
+        rules, (known, limits) = self.rules, self._limits
+        if known is not rules:
+            self._limits = rules, (limits := {})
+        if (found := limits.get(client.user)) is None:
+            limit_ms = rules.statement_limit_ms(client.user)
+            relations = (one for one in (*rules.grants, *rules.owners) if one[0] == RELATION)
+            writes = any(rules.may_write(client.user, one) for one in relations)
+            writes = writes or rules.may(client.user, Right.DEFINE)
+            found = limits[client.user] = _Limits(None if limit_ms is None else limit_ms / 1000, writes)
+        return found
 
     def keep_files_out(self) -> None:
         """From now on connections can be closed to files, and what an extension has does not load it by its name."""

@@ -24,6 +24,8 @@ from .consistency import Consistency
 VARIABLE = "duckraft_settings"
 """The variable of the session's connection to the gateway that has the values that are not the defaults."""
 
+REVOCABLE_READS = "duckraft_revocable_reads"
+
 READER = "duckraft_option"
 """The macro that reads one setting. Its name is as long as `current_setting`, whose place it takes."""
 
@@ -208,6 +210,13 @@ _ALL = (
         "any, first-last",
         "The same for the number of the last switch of a layout; nodes set it at the replicas of groups",
         _switches,
+    ),
+    OwnSetting(
+        REVOCABLE_READS,
+        "off",
+        "on, off",
+        "Whether reads give way to writers and DDL after 10 s, as those of read-only users do; nodes set it in groups",
+        _switch(REVOCABLE_READS),
     ),
     _duration("max_staleness", "5s", "The oldest change that a read with bounded consistency may lack"),
     _duration("failover_timeout", "10s", "How long a statement waits for a new primary"),

@@ -14,14 +14,17 @@ from ..gateway.connections import SessionConnections
 from ..gateway.connections.parsed import ParsedTexts
 from ..gateway.connections.transaction_limits import TransactionLimits
 from ..gateway.gateway import Gateway
+from ..gateway.own_settings import REVOCABLE_READS
 from ..gateway.sessions import Client
 from ..monitoring.execution import Execution
 from ..sql.dialect import Dialect
 from ..sql.isolation import Isolation
 from ..sql.statement import Statement
+from ..transactions.locks import Resource
 from . import switches
 
 if TYPE_CHECKING:
+    from ..catalog.model import Table
     from ..planner.cache import PlanCache
     from ..planner.moving import JoinStrategy
     from ..planner.plan import Plan
@@ -109,7 +112,7 @@ class Context:
         """Of which the last one made here must be one; None for any."""
         self.begun: tuple[int, Statement] | None = None
         """The statement that runs, behind the number of the layout with which it began."""
-        self.connections.transactions.check_layout = partial(switches.check, self)
+        self._follow_transactions()
         self.allowed_joins: frozenset[JoinStrategy] | None = None
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED
@@ -142,11 +145,29 @@ class Context:
         self._plans = plans
         self._run = run
 
+    def _follow_transactions(self) -> None:
+        self.connections.transactions.check_layout = partial(switches.check, self)
+        self.connections.transactions.on_read_lock = self._note_read_lock
+
     def _give_up(self) -> None:
         """The transaction was ended from outside, wherever it is."""
         self.at_primary.give_up()
         if self.group_sessions is not None:
             self.group_sessions.give_up()
+
+    def _note_read_lock(self, transaction: Transaction, resource: Resource, table: Table | None) -> None:
+        """A user who may not write a table, or for the catalog any table, keeps writers waiting only for a while."""
+        may_write = self.gateway.access.may_write(self.client, None if table is None else table.key)
+        if not may_write or self.own_settings.get(REVOCABLE_READS) == "on":
+            revoke = partial(self.limits.revoke, transaction)
+            self.gateway.transactions.locks.make_revocable(transaction.id, resource, revoke)
+
+    @property
+    def timeout_s(self) -> float | None:
+        """How long a statement may run: `statement_timeout`, within the STATEMENT LIMIT of the client's roles."""
+        own_s = self.statement_timeout_s
+        limit_s = self.gateway.access.statement_limit_s(self.client) if self.client.identity else None
+        return own_s if limit_s is None else min(own_s or limit_s, limit_s)
 
     @property
     def has_own_state(self) -> bool:

@@ -2,8 +2,8 @@
 
 An advisory lock is a name or a number that programs agree on; it locks no data. It belongs to the session until it is
 unlocked or the session ends, or to the transaction (`pg_advisory_xact_lock`) until that ends. One with a time to live
-belongs to whoever has its token; a session remembers those that it took. LOCK TABLE locks the rows of a table on all
-its shards for the transaction, by the locks that changes of rows take.
+belongs to the role that took it; a session remembers the tokens that it got. LOCK TABLE locks the rows of a table on
+all its shards for the transaction, by the locks that changes of rows take.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ def _lock_resource(context: Context, statement: LockResource) -> int | None:
     if statement.timeout_ms is not None:
         timeout_s = statement.timeout_ms / 1000 or None
     known = context.lock_tokens.get(statement.name)
-    taken = ResourceLocks(context.gateway).acquire(
+    taken = ResourceLocks(context.gateway, context.client).acquire(
         statement.name,
         timeout_s=0 if statement.nowait else timeout_s,
         mode=LockMode.SHARED if statement.shared else LockMode.EXCLUSIVE,
@@ -130,7 +130,7 @@ def _unlock_resource(context: Context, statement: UnlockResource) -> None:
     from ..admin.coordination import ResourceLocks
 
     known = context.lock_tokens.pop(statement.name, None)
-    ResourceLocks(context.gateway).release(
+    ResourceLocks(context.gateway, context.client).release(
         statement.name,
         owner=context.connections.transactions.session,
         token=known if statement.token is None else statement.token,

@@ -26,6 +26,7 @@ def _users(gateway: Gateway) -> Sequence[Row]:
             sorted(role.members_of),
             sorted(role.system),
             [f"{name}={value}" for name, value in sorted(role.settings.items())],
+            role.statement_limit_ms,
         )
         for _, role in sorted(roles.items())
     ]
@@ -83,6 +84,7 @@ TABLES = (
             Shown("member_of", "VARCHAR[]", "roles whose rights it has, too"),
             Shown("system_rights", "VARCHAR[]", "what was granted to it `ON SYSTEM`"),
             Shown("settings", "VARCHAR[]", "that its sessions begin with, as `name=value`"),
+            Shown("statement_limit_ms", "BIGINT", "its `STATEMENT LIMIT`; `NULL`: none"),
         ),
         _users,
     ),

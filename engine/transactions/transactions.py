@@ -234,10 +234,11 @@ class Transactions:
         if not shared:
             transaction.locked.remove((whole, key))
 
-    def binds(self, transaction: Transaction) -> bool:
+    def binds(self, transaction: Transaction, *, counts_advisory: bool = True) -> bool:
         """Whether a transaction has changes or locks, which only the node has on which it began."""
         return bool(transaction.writers or transaction.held or transaction.defines) or any(
-            resource != CATALOG for resource in self.locks.held(transaction.id)
+            resource != CATALOG and (counts_advisory or resource[0] != "advisory")
+            for resource in self.locks.held(transaction.id)
         )
 
     def commit(self, transaction: Transaction) -> None:

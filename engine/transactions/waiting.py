@@ -11,11 +11,13 @@ from __future__ import annotations
 import math
 import threading
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable
+from dataclasses import field
 from typing import Literal
 
 from ..errors import DeadlockError, Error, LockTimeoutError, NotSupportedError, QueryCanceledError
+from ..lazy import dataclass
 from ..storage import interruption
 from . import deadlock
 from .deadlock import Deadlock
@@ -27,7 +29,18 @@ IfTaken = Literal["wait", "nowait", "skip"]
 _AGAIN_S = 1.0
 """How long a wait goes on before it looks for deadlocks once more."""
 
+GRACE_S = 10.0
+"""How long a request waits for a revocable lock before its holder is rolled back."""
+
 _REMEMBERED = 64
+
+
+@dataclass(slots=True)
+class _Revocable:
+    """The locks of a transaction that others need not wait for long. revoke: rolls it back."""
+
+    revoke: Callable[[], None]
+    acquisitions: Counter[Resource] = field(default_factory=Counter)
 
 
 class Locks:
@@ -38,6 +51,7 @@ class Locks:
         self._mutex = threading.Lock()
         self._wakers: dict[Request, threading.Event] = {}
         self._killed: dict[str, Error] = {}
+        self._revocable: dict[str, _Revocable] = {}
         self._deadlocks: deque[Deadlock] = deque(maxlen=_REMEMBERED)
         self._statement = statement
 
@@ -107,6 +121,18 @@ class Locks:
             self._wake(self._table.release(owner, resource, mode, time.time()))
         return held
 
+    def make_revocable(self, transaction: str, resource: Resource, revoke: Callable[[], None]) -> None:
+        """Mark a lock that a transaction has just acquired: whoever waits `GRACE_S` for it calls `revoke`."""
+        with self._mutex:
+            self._revocable.setdefault(transaction, _Revocable(revoke)).acquisitions[resource] += 1
+
+    def release_revocable(self, transaction: str) -> None:
+        """Release those of the marked locks that are shared."""
+        with self._mutex:
+            marked = self._revocable.pop(transaction, None)
+            for resource in () if marked is None else marked.acquisitions.elements():
+                self._wake(self._table.release(transaction, resource, Mode.SHARED, time.time()))
+
     def release_all(self, owner: str) -> None:
         """Give everything back that the owner holds. If it is a transaction, it is over."""
         with self._mutex:
@@ -115,6 +141,8 @@ class Locks:
                 self._wake(granted)
             if self._killed:
                 self._killed.pop(owner, None)
+            if self._revocable:
+                self._revocable.pop(owner, None)
 
     def holds(self, owner: str, resource: Resource, mode: Mode) -> bool:
         """Whether an owner has acquired a resource in this mode."""
@@ -166,6 +194,8 @@ class Locks:
                         self._give_up(request)
                     elif not event.wait(min(left_s, _AGAIN_S)):
                         self._end_deadlocks(request)
+                        if time.monotonic() - begun >= GRACE_S:
+                            self._revoke_blockers(request)
                     event.clear()
         except BaseException:
             with self._mutex:
@@ -194,6 +224,14 @@ class Locks:
                 else:
                     self._deadlocks.append(found)
                     self._refuse(deadlock.youngest(circle), _deadlock_error(found))
+
+    def _revoke_blockers(self, request: Request) -> None:
+        with self._mutex:
+            blockers = self._table.blockers(request) if self._table.is_waiting(request) else ()
+            marked = [self._revocable.get(other.owner) for other in blockers]
+        for one in marked:
+            if one is not None and request.resource in one.acquisitions:
+                one.revoke()  # Not under the mutex, which the rollback needs.
 
     def _refuse(self, request: Request, error: Error) -> None:
         """Let a waiting request raise. The mutex is held."""

@@ -33,7 +33,7 @@ class Held:
 
     def may_wait(self) -> bool:
         """Whether the rest is to wait for a fetch: that may spare sending it, and no timeout runs out meanwhile."""
-        return self._session.context.statement_timeout_s is None and self._may_repeat()
+        return self._session.context.timeout_s is None and self._may_repeat()
 
     def as_arrow(self) -> Result | None:
         """All rows as Arrow, in the place of `result`; None if they might be others. Raises errors.Error."""

@@ -8,13 +8,20 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.database import Database
+from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.clients.programs import DATABASE, USER, Server, environment, program
+from tests.proxy.serving import serving
 
 ACCOUNTS = 1000
 
 
 @pytest.fixture(scope="module", autouse=True)
 def _tables(server: Server) -> None:
+    create_tables(server)
+
+
+def create_tables(server: Server) -> None:
     """Those of `pgbench -i`, without what PostgreSQL alone has, such as FILLFACTOR."""
     done = server.psql(
         "-c",
@@ -77,3 +84,33 @@ def test_transactions_of_a_script(server: Server, tmp_path: Path, protocol: str)
 
 def test_its_own_transactions(server: Server) -> None:
     assert bench(server, "-s", "1", "-c", "2", "-t", "10", "-b", "tpcb-like@1") == 20
+
+
+@pytest.mark.sql("distributed")
+def test_the_sums_of_distributed_tables_are_equal(database: Database, tmp_path: Path) -> None:
+    script = tmp_path / "tpcb.sql"
+    script.write_text(
+        rf"""
+        \set aid random(1, {ACCOUNTS})
+        \set tid random(1, 10)
+        \set delta random(1, 5000)
+        BEGIN;
+        UPDATE pgbench_accounts SET abalance = abalance + :delta WHERE aid = :aid;
+        UPDATE pgbench_tellers SET tbalance = tbalance + :delta WHERE tid = :tid;
+        UPDATE pgbench_branches SET bbalance = bbalance + :delta WHERE bid = 1;
+        INSERT INTO pgbench_history (tid, bid, aid, delta, mtime) VALUES (:tid, 1, :aid, :delta, CURRENT_TIMESTAMP);
+        END;
+        """
+    )
+    with serving(database, PostgresConnection) as served:
+        server = Server("127.0.0.1", served.port)
+        create_tables(server)
+        assert len(database.catalog.grouped) == 4
+        for protocol in ("prepared", "extended"):
+            assert bench(server, "-f", str(script), "-M", protocol, "-c", "2", "-t", "3") == 6
+        columns = {"accounts": "abalance", "tellers": "tbalance", "branches": "bbalance", "history": "delta"}
+        sums = {
+            server.rows(f"SELECT sum({column}) FROM pgbench_{table}") for table, column in columns.items()
+        }
+    assert len(sums) == 1
+    assert int(sums.pop()) > 0

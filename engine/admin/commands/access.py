@@ -12,6 +12,7 @@ from ..command import Command
 _GROUP = "Users and rights"
 _OPTIONS = (
     "[PASSWORD 'text'] [LOGIN | NOLOGIN] [SUPERUSER | NOSUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
+    " [STATEMENT LIMIT 'duration']"
 )
 _TABLE_RIGHTS = " | ".join(TableRight)
 _SYSTEM_RIGHTS = " | ".join(Right)

@@ -102,6 +102,17 @@ class TransactionLimits:
             self._running.stop(error)
         self._undo(transaction)
 
+    def revoke(self, transaction: Transaction) -> None:
+        """End a transaction whose revocable read locks have kept a writer waiting. May be called from any thread."""
+        error = QueryCanceledError(
+            "the transaction was rolled back: its reads kept a write or a schema change waiting too long",
+            sqlstate="40001",
+            detail="Its user has no privilege to write what it has read.",
+            hint="Send ROLLBACK, then retry. REPEATABLE READ blocks only schema changes, READ COMMITTED nothing.",
+            retryable=True,
+        )
+        self.end(transaction, error)
+
     def _time(self, transaction: Transaction | None) -> None:
         """Count the time of a transaction that has begun, or was given another; that of the one before is over."""
         if self._whole is not None:

@@ -29,9 +29,10 @@ from ...storage.operations import Operation
 from ...storage.settings import Settings
 from ...transactions.expression_indexes import check_new_rows
 from ...transactions.group import SmallWrite
+from ...transactions.locks import Resource
 from ...transactions.memtable import PlainRow
 from ...transactions.transaction import State, Transaction
-from ...transactions.transactions import Transactions, rows_of
+from ...transactions.transactions import CATALOG, Transactions, rows_of
 from ...transactions.writer import ShardWriter
 from ..recording import note_phases
 from .beside import Beside
@@ -86,6 +87,8 @@ class SessionTransactions:
         self.definitions = Defining(self, self._savepoints, before_commit)
         self.check_layout: Callable[[], None] = lambda: None
         """Raises if the statement that runs was planned for rows that have moved since."""
+        self.on_read_lock: Callable[[Transaction, Resource, Table | None], None] = lambda *_: None
+        """Called for each lock that a reader can get: on rows of a table, and on the catalog."""
 
     @property
     def explicit(self) -> Transaction | None:
@@ -138,8 +141,13 @@ class SessionTransactions:
         self.snapshots.let_go()
         self.held.finish(rebuilds=True)
         self._finish_checks(transaction)
-        if self.shared.binds(transaction):
+        # It acquires no more locks on rows, so it stays serializable without these.
+        self.shared.locks.release_revocable(transaction.id)
+        if self.shared.binds(transaction, counts_advisory=False):
             self.lock_catalog()  # What it does is to mean the same whenever it is done.
+        else:
+            # Else DDL would wait for it, and all writers behind the DDL.
+            self.shared.locks.release(transaction.id, CATALOG)
         if transaction.has_written:
             check_new_rows(transaction.writers, self.shared.indexes_written(transaction))
         for writer in transaction.writers.values():
@@ -240,6 +248,7 @@ class SessionTransactions:
         if transaction is not None:
             for table, number in sorted(read, key=lambda one: (one[1], one[0].key)):
                 self.shared.lock(transaction, table, number, None, shared=True, timeout_s=self.lock_timeout_s)
+                self.on_read_lock(transaction, rows_of(table, number), table)
 
     def lock_catalog(self, *, reads: bool = False) -> None:
         """Keep the definitions as they are to the end of the transaction, if one is open. Raises errors.Error.
@@ -252,6 +261,8 @@ class SessionTransactions:
         if not transaction.keeps_definitions and not (reads and transaction.isolation.sees_anew):
             self.definitions.keep_as_they_are(transaction)
             transaction.keeps_definitions = True
+            if not transaction.implicit:
+                self.on_read_lock(transaction, CATALOG, None)
             self.check_layout()
         transaction.has_looked = True
 

@@ -15,6 +15,7 @@ from functools import partial
 
 from ....errors import Error, Notice, SerializationError
 from ....gateway.consistency import Consistency
+from ....gateway.own_settings import REVOCABLE_READS
 from ....groups.cuts import cut
 from ....groups.steps import HOME, Ask, Hold
 from ....sql.isolation import Isolation
@@ -196,6 +197,7 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
 
 def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
     """Have the session's transaction be open in a group, too. Raises errors.Error."""
+    _tell_privileges(context, sessions, transaction)
     if group in sessions.still:
         sessions.still.discard(group)
         sessions.execute(group, "HOLD SNAPSHOT OFF").close()
@@ -213,6 +215,15 @@ def enter(context: Context, sessions: GroupSessions, transaction: Transaction, g
     if group not in sessions.begun:
         sessions.open(group)  # It tells more if the group is still away.
         raise left_out(group)
+
+
+def _tell_privileges(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+    """Groups know no users: tell them whether the statement takes locks for reading what its user may not write."""
+    locked = sessions.planned.tables if transaction.isolation is Isolation.SERIALIZABLE else []
+    may_write = partial(context.gateway.access.may_write, context.client)
+    is_reader = not may_write() or not all(may_write(one.table.key) for one in locked)
+    if is_reader or REVOCABLE_READS in sessions.own_settings:
+        sessions.own_settings[REVOCABLE_READS] = (f"SET {REVOCABLE_READS} = {is_reader}", None)
 
 
 def left_out(group: str) -> SerializationError:
