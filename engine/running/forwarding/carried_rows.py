@@ -22,6 +22,7 @@ from ...sql.names import folded
 from ...storage import duck
 from ...storage.rows import HANDED_IN, arrow_carries, compact
 from ...types import Parameters, quote_identifier
+from .carried_collations import collations_of
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -111,7 +112,9 @@ def _carry(context: Context, cluster: Cluster, execute: Execute, source: Source)
         count = at_primary.hand_in(context, cluster, pieces)
         if count and source.name == HANDED_IN:
             return
-    listed = ", ".join(f"{column} {kind}" for column, kind in columns)
+    collations = {} if source.name == HANDED_IN else collations_of(context, source.query, None)
+    collated = {quote_identifier(name): f" COLLATE {collation}" for name, collation in collations.items()}
+    listed = ", ".join(f"{column} {kind}{collated.get(column, '')}" for column, kind in columns)
     at_primary.left.add(source.name)
     execute(f"CREATE OR REPLACE TEMP TABLE {table} ({listed})").close()
     if count:

@@ -22,6 +22,7 @@ from ...sql.statement import Statement
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier
 from ..permitting.uses import Name, uses_of_query
+from .carried_collations import collations_of, with_collations
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -60,6 +61,14 @@ def take_apart(context: Context, statement: Statement, parameters: Parameters) -
         return None
     query, rest = found
     return Fed(query, parameters_in(query, parameters), rest, parameters_in(rest, parameters))
+
+
+def collated_rest(context: Context, statement: Statement, fed: Fed) -> str:
+    """The rest of a statement, in which a new table gets the collations of its query. Raises errors.Error."""
+    if statement.kind is not StatementKind.CREATE_TABLE:
+        return fed.rest
+    collations = collations_of(context, fed.query, fed.query_parameters)
+    return fed.rest.replace(ALL_ROWS, with_collations(ALL_ROWS, collations))
 
 
 def reads_only_here(context: Context, query: str) -> bool:

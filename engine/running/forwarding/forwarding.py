@@ -64,7 +64,7 @@ from .at_primary import transaction_lost
 from .being_behind import can_read_there, placed
 from .carried_rows import Source, carried, sources_of
 from .destination import DEFINITIONS, Destination, runs_prepared
-from .fed_statements import reads_only_here, take_apart
+from .fed_statements import collated_rest, reads_only_here, take_apart
 
 RunHere = Callable[[Context, Statement, Parameters], Result]
 
@@ -302,7 +302,8 @@ def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: 
     permission.admit(context, statement)  # The primary sees no more than that there are rows.
     fill_system_tables(context.gateway, fed.query)
     rows = Source(HANDED_IN, reading_own(fed.query), fed.query_parameters)
-    result = _run_there(context, cluster, statement.in_words(fed.rest), fed.rest_parameters, [rows])
+    rest = statement.in_words(collated_rest(context, statement, fed))
+    result = _run_there(context, cluster, rest, fed.rest_parameters, [rows])
     if is_file:
         result.tag = f"COPY {result.rowcount}"
     return result
@@ -328,7 +329,7 @@ def _fill_here(
     fed = take_apart(context, statement, parameters) if statement.kind in _FED else None
     if fed is None or statement.kind is StatementKind.COPY_FROM:
         raise _cannot_read(statement)
-    rest = statement.in_words(fed.rest)
+    rest = statement.in_words(collated_rest(context, statement, fed))
     read = _run_there(context, cluster, Statement(fed.query), fed.query_parameters)
     with read.fetch_record_batch() as rows:
         return handed_in(context, rows, partial(run_here, context, rest, fed.rest_parameters))

@@ -35,9 +35,10 @@ from ....types import Parameters, quote_identifier
 from ...changing.temporary import note_temporaries
 from ...changing.unsteady import unsteady_call
 from ...context import Context
+from ...forwarding.carried_collations import collations_of, with_collations
 from ..connections.sessions import GroupSessions, groups_of
 from ..names.naming import called_macro, find, read_in
-from .feeding import carried_answer, collations_of, with_collations
+from .feeding import carried_answer
 
 MARK = "duckraft answer "
 """How the names of the temporary tables begin."""
@@ -251,6 +252,6 @@ def _bring(
     if is_empty:
         nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in columns)
         rows = f"SELECT {', '.join(nulls)} WHERE false"
-    rows = with_collations(rows, collations_of(context, asked.query, given, columns))
+    rows = with_collations(rows, collations_of(context, asked.query, given))
     for group in groups:
         sessions.execute(group, f"CREATE TEMP TABLE {asked.table} AS {rows}").close()

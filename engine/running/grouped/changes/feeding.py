@@ -8,7 +8,7 @@ Leaves to others: taking statements apart (`forwarding/fed_statements.py`).
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
 
@@ -19,7 +19,6 @@ from ....results.opening import exactly
 from ....results.result import Result
 from ....results.row_source import BATCH_ROWS
 from ....sql.classify import StatementKind
-from ....sql.clauses import parse_create_table
 from ....sql.copy_to import parse_copy_to
 from ....sql.fingerprint import number_parameters
 from ....sql.names import folded
@@ -29,8 +28,7 @@ from ....storage.rows import HANDED_IN
 from ....types import Column, Parameters, quote_identifier
 from ...changing.handing_in import handed_in
 from ...context import Context
-from ...defining.shape import shape_of
-from ...forwarding.fed_statements import ALL_ROWS, Fed, take_apart
+from ...forwarding.fed_statements import ALL_ROWS, Fed, collated_rest, take_apart
 
 
 def run_fed(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -45,34 +43,8 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
     columns, result = carried_answer(context, fed.query, fed.query_parameters)
     with closing(result), result.fetch_record_batch() as rows:
         source = f"SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
-        if statement.kind is StatementKind.CREATE_TABLE and not statement.names_files:
-            source = with_collations(source, collations_of(context, fed.query, fed.query_parameters, columns))
-        rest = fed.rest.replace(ALL_ROWS, source)
+        rest = collated_rest(context, statement, fed).replace(ALL_ROWS, source)
         return handed_in(context, rows, partial(context.run, rest, fed.rest_parameters))
-
-
-def collations_of(
-    context: Context, query: str, parameters: Parameters, columns: Sequence[Column]
-) -> dict[str, str]:
-    """The collations of a query's columns, by name. Arrow does not carry them. Raises errors.Error."""
-    if all(column.type != "VARCHAR" for column in columns):
-        return {}
-    shape = shape_of(context.connections, parse_create_table(f"CREATE TABLE rows AS {query}"), parameters)
-    collations = dict(shape.collations)
-    return {
-        given.name: collations[new.name]
-        for given, new in zip(columns, shape.columns, strict=True)
-        if new.name in collations
-    }
-
-
-def with_collations(query: str, collations: Mapping[str, str]) -> str:
-    """A query whose columns have these collations."""
-    replaced = ", ".join(
-        f"{quote_identifier(name)} COLLATE {collation} AS {quote_identifier(name)}"
-        for name, collation in collations.items()
-    )
-    return f"SELECT * REPLACE ({replaced}) FROM ({query})" if replaced else query
 
 
 def columns_of_query(context: Context, query: str, parameters: Parameters) -> list[Column]:

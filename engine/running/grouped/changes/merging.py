@@ -31,11 +31,12 @@ from ....types import Column, Parameters, quote_identifier
 from ...changing.columns import insertable_columns
 from ...changing.job import SHARD
 from ...context import Context
+from ...forwarding.carried_collations import collations_of, with_collations
 from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions
 from .answering import brought, localized
 from .changing import Done, begin, check_steady, with_one_instant
-from .feeding import collations_of, columns_of_query, with_collations
+from .feeding import columns_of_query
 from .loading import GroupLoad, load
 
 _EXACT = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)")
@@ -114,7 +115,7 @@ def merge(
         )
     query = f"{parts.prefix.text}SELECT * FROM {parts.source.text}"
     columns = columns_of_query(context, query, parameters)
-    collations = collations_of(context, query, parameters_in(query, parameters), columns)
+    collations = collations_of(context, query, parameters_in(query, parameters))
     keys = _partners(table, parts, source, columns, collations)
     _check(context, table, parts, source, columns, keys)
     start, end = parts.source.offset, parts.source.offset + len(parts.source.text)

@@ -114,3 +114,11 @@ def test_what_a_failed_transaction_left_there_is_dropped_before_it_can_hide_anyt
     assert node.primary is not None
     with node.primary.session() as other:
         assert rows(other, "FROM own") == [(7, "shared")]
+
+
+def test_collations_reach_the_primary(replica: Session) -> None:
+    replica.execute("CREATE TEMP TABLE own AS SELECT 'a' COLLATE nocase AS c")
+    replica.execute("CREATE TABLE copied AS SELECT c, c FROM own")
+    assert rows(replica, "SELECT count(*) FROM copied WHERE c = 'A' AND c_1 = 'A'") == [(1,)]
+    replica.execute("CREATE TABLE capitals AS SELECT 'A' AS s")
+    assert replica.execute("DELETE FROM capitals USING own WHERE s = c").rowcount == 1
