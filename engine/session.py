@@ -51,7 +51,6 @@ if TYPE_CHECKING:
 
     from .database import Database
     from .dialects.translation import Translation
-    from .dialects.translator import Translator
     from .planner.lookup import Lookup
     from .planner.plan import Plan
     from .resolving.resolver import Resolver
@@ -101,10 +100,10 @@ class Session:
         )
         self.context.client = self.client
         self.context.as_meant = self._as_meant
+        self.context.to_bind = self._to_bind
         self.context.subscribe = _subscribe
         self.is_counted = True
         """Whether the monitor hears of its statements."""
-        self._translator: Translator | None = None
         self._resolver: Resolver | None = None
         self._running: Running | None = None
         self._open: weakref.ref[Result] | None = None
@@ -147,7 +146,7 @@ class Session:
                 self.set_aside()
                 if running.error is not None:
                     raise running.error  # What was cancelled is the statement that needs the connection.
-            translation = None if is_translated else self.translation(sql)
+            translation = None if is_translated else self.translation(sql, parameters)
             if translation is None:
                 sql, result = self._run(sql, parameters, rows)
             else:
@@ -288,16 +287,23 @@ class Session:
         self.catch_up()
         self.set_aside()
 
-    def translation(self, sql: str) -> Translation | None:
+    def translation(self, sql: str, parameters: Parameters = None) -> Translation | None:
         """What a text in the session's dialect is in DuckDB's; None if it runs as it stands. Raises errors.Error."""
         # What another node sends on was translated there.
         if self.context.dialect is Dialect.DUCKDB or self.client.node:
             return None
-        if self._translator is None:
-            from .dialects.translator import Translator  # Late: most sessions speak DuckDB's.
+        from .dialects.translator import translation  # Late: most sessions speak DuckDB's.
 
-            self._translator = Translator(self.context)
-        return self._translator.translated(sql)
+        return translation(self.context, sql, parameters)
+
+    def _to_bind(self, sql: str) -> str:
+        """A text that has the dialect's additions, as DuckDB can bind it now. Raises errors.Error."""
+        from .dialects.translation import in_duckdb
+
+        if self.context.has_own_state:
+            self.set_aside()  # It is bound on the connection from which rows come.
+        sql = sql if (made := in_duckdb(sql, self.context.dialect)) is None else made.text
+        return sql if (resolved := self.resolution(sql)) is None else resolved.text
 
     def _as_meant(self, sql: str) -> str:
         """A text of the client's in DuckDB's SQL, and the same in every session. Raises errors.Error."""

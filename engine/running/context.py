@@ -136,6 +136,8 @@ class Context:
         """The directories of copies that it has made of files to read them; see `files/reading_files.py`."""
         self.partitions: dict[str, ExitStack] = {}
         self.as_meant: Callable[[str], str] = str
+        self.to_bind: Callable[[str], str] = str
+        """Finishes the translation of a text whose types the dialect asks for; set by the session."""
         self.subscribe: Callable[[Context, Statement, Parameters], Result]
         """Runs SUBSCRIBE, which needs rooms above this one; set by the session."""
         self.wants_arrow: WantsArrow | None = None

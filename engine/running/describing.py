@@ -131,16 +131,8 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     known = [*declared, *[None] * (count - len(declared))]
     if kind not in QUERIES | CHANGES:
         return Described(text, kind, tuple(one or "VARCHAR" for one in known), _told(context, text, kind))
-    fill_system_tables(context.gateway, text)
-    asked = without_row_locks(text) if kind is StatementKind.ROW_LOCKS else text
-    asked = _without_changes(context, asked, known)
-    if kind in QUERIES:
-        asked = with_rowids(context, asked)
-    asked = bindable(context, asked, kind)
-    if statement.names_files:
-        from .files.reading_files import with_readable_files
-
-        asked = with_readable_files(context, asked)
+    _type_changes_within(context, text, known)
+    asked = _bindable(context, text, kind)
     with binding_connection(context, asked, kind) as connection:
         joined = _joined_to_bytes(connection, asked) if None in known else {}
         joined = {number: one for number, one in joined.items() if known[number - 1] is None}
@@ -153,15 +145,14 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     return Described(_with_casts(text, cast | joined), kind, types, columns)
 
 
-def _without_changes(context: Context, sql: str, known: list[str | None]) -> str:
-    """A text with queries for the changes in its WITH. known: gets the types of the parameters that these have."""
+def _type_changes_within(context: Context, sql: str, known: list[str | None]) -> None:
+    """Put the types of the parameters of the DML in a WITH clause into `known`."""
     for one in changes_within(sql):
         if one.is_at_top:
             change = sql[one.start : one.end]
             types = describe(context, with_common(one.before, change), known).parameters
             for number in _numbers(change):
                 known[number - 1] = types[number - 1]
-    return as_queries(sql)
 
 
 def types_of_places(context: Context, sql: str) -> dict[int, str]:
@@ -173,12 +164,39 @@ def types_of_places(context: Context, sql: str) -> dict[int, str]:
     kind = Statement(sql).kind
     if kind not in QUERIES | CHANGES:
         return {}
-    fill_system_tables(context.gateway, sql)
-    asked = as_queries(without_row_locks(sql) if kind is StatementKind.ROW_LOCKS else sql)
-    asked = bindable(context, asked, kind)
+    asked = _bindable(context, sql, kind)
     with binding_connection(context, asked, kind) as connection:
         asked = _with_casts(asked, _joined_to_bytes(connection, asked))
         return _all_inferred(connection, asked)
+
+
+def binder_errors(context: Context, sql: str) -> Iterator[str]:
+    """What DuckDB's binder objects to in a query or DML: first in the DML of its WITH clause. Raises errors.Error."""
+    for one in changes_within(sql):
+        if one.is_at_top:
+            yield from binder_errors(context, with_common(one.before, sql[one.start : one.end]))
+    kind = Statement(sql).kind
+    if kind in QUERIES | CHANGES:
+        asked = _bindable(context, sql, kind)
+        with binding_connection(context, asked, kind) as connection:
+            told = duck.rows(
+                connection, "SELECT system.main.json_serialize_plan(?::VARCHAR) ->> 'error_message'", [asked]
+            )
+        yield told[0][0] or ""
+
+
+def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
+    """A text with the same parameters and columns that DuckDB can bind."""
+    fill_system_tables(context.gateway, sql)
+    asked = as_queries(without_row_locks(sql))
+    if kind in QUERIES:
+        asked = with_rowids(context, asked)
+    asked = bindable(context, asked, kind)
+    if Statement(sql).names_files:
+        from .files.reading_files import with_readable_files
+
+        asked = with_readable_files(context, asked)
+    return asked
 
 
 def _told(context: Context, text: str, kind: StatementKind) -> tuple[Column, ...] | None:

@@ -27,6 +27,7 @@ from .changing import changes, listed_rows, small_writes, temporary
 from .configuring import dependencies, on_commit, paths
 from .context import Context
 from .defining import definitions
+from .locking_subqueries import has_locking_subquery, run_locking_subquery
 from .permitting import permission
 from .reading import queries
 from .reading.own_rows import seeing_own
@@ -154,6 +155,8 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     """Run a statement. Raises errors.Error."""
     if context.partitions and _CLOSES.match(statement.written):
         return _partitions(context, statement, parameters)  # Also in a transaction that has failed.
+    if has_locking_subquery(statement):
+        return run_locking_subquery(context, statement, parameters)
     outer = context.begun
     try:
         while True:

@@ -75,7 +75,20 @@ _FORGOTTEN = frozenset(
 )
 """Those whose modifiers DuckDB does not keep, or keeps as another type."""
 _BEHIND_TYPE = frozenset(
-    {"NOT", "NULL", "DEFAULT", "PRIMARY", "UNIQUE", "CHECK", "COLLATE", "REFERENCES", "GENERATED"}
+    {
+        "NOT",
+        "NULL",
+        "DEFAULT",
+        "PRIMARY",
+        "UNIQUE",
+        "CHECK",
+        "COLLATE",
+        "REFERENCES",
+        "GENERATED",
+        "CONSTRAINT",
+        "AS",
+        "USING",
+    }
 )
 _CONSTRAINTS = frozenset({"CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN", "EXCLUDE", "LIKE"})
 
@@ -216,19 +229,25 @@ def redeclared(sql: str, declared: Mapping[str, str], written: Callable[[str, st
 
     declared: by folded name. written: makes the text, of the declared type and DuckDB's.
     """
-    reader = Reader(sql)
     pieces: list[str] = []
     position = 0
-    for column, index in _columns(reader.lexemes):
-        kind = declared.get(folded(column))
-        if kind:
-            end_at = next(
-                at for at in range(index, reader.end) if _ends_type(reader, at, reader.depths[index])
-            )
-            start, end = reader.lexemes[index].start, reader.lexemes[end_at - 1].end
+    for column, start, end in _type_spans(sql):
+        if kind := declared.get(folded(column)):
             pieces += [sql[position:start], written(kind, sql[start:end])]
             position = end
     return "".join(pieces) + sql[position:]
+
+
+def column_types(sql: str) -> list[tuple[str, str]]:
+    """(column, text of its type) in a CREATE TABLE or ALTER TABLE; the text is empty for a column without a type."""
+    return [(column, sql[start:end]) for column, start, end in _type_spans(sql)]
+
+
+def _type_spans(sql: str) -> Iterator[tuple[str, int, int]]:
+    reader = Reader(sql)
+    for column, index in _columns(reader.lexemes):
+        ends = (at for at in range(index, reader.end) if _ends_type(reader, at, reader.depths[index]))
+        yield column, reader.lexemes[index].start, reader.lexemes[next(ends, reader.end) - 1].end
 
 
 def _ends_type(reader: Reader, index: int, depth: int) -> bool:

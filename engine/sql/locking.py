@@ -9,6 +9,7 @@ Leaves to others: `pg_advisory_lock()` and its like (`advisory.py`), what the st
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from enum import StrEnum
 
 from ..errors import NotSupportedError, ProgrammingError
@@ -125,7 +126,7 @@ def parse_lock(text: str) -> LockStatement:
 
 def may_lock_rows(text: str) -> bool:
     """Whether a text may have a locking clause."""
-    return _STRENGTH.search(text) is not None and _FOR.search(text) is not None
+    return "for" in text.lower() and _FOR.search(text) is not None and _STRENGTH.search(text) is not None
 
 
 def parse_row_locks(text: str) -> LockingSelect | None:
@@ -136,31 +137,45 @@ def parse_row_locks(text: str) -> LockingSelect | None:
     if not may_lock_rows(text):
         return None
     reader = Reader(text)
-    locks: list[RowLock] = []
-    spans: list[tuple[int, int]] = []
-    index = 0
-    while index < reader.end:
-        behind = _behind_strength(reader, index)
-        if behind is None or (reader.depths[index] > 0 and not _in_query(reader, index)):
-            index += 1
-            continue
-        if reader.depths[index] > 0:
+    clauses = list(_clauses(reader))
+    for start, _, lock in clauses:
+        if reader.depths[start] > 0:
             raise NotSupportedError(
-                f"{_strength(reader, index, behind)} in a subquery is not supported",
+                f"FOR {'SHARE' if lock.shared else 'UPDATE'} in a subquery is not supported in this statement",
                 hint="Put it at the end of the whole statement.",
-                position=reader.lexemes[index].start + 1,
+                position=lock.position,
             )
-        lock, index_after = _row_lock(reader, index, behind)
-        locks.append(lock)
-        spans.append((reader.lexemes[index].start, reader.lexemes[index_after - 1].end))
-        index = index_after
-    return LockingSelect(_blanked(text, spans), tuple(locks)) if locks else None
+    return LockingSelect(without_row_locks(text), tuple(lock for *_, lock in clauses)) if clauses else None
 
 
 def without_row_locks(text: str) -> str:
-    """A query with blanks in the place of its locking clauses. Raises what `parse_row_locks` raises."""
-    found = parse_row_locks(text)
-    return text if found is None else found.sql
+    """A statement with blanks in the place of all its locking clauses. Raises ProgrammingError."""
+    if not may_lock_rows(text):
+        return text
+    reader = Reader(text)
+    return _blanked(
+        text,
+        [(reader.lexemes[start].start, reader.lexemes[end - 1].end) for start, end, _ in _clauses(reader)],
+    )
+
+
+def locking_subquery(reader: Reader) -> tuple[int, int] | None:
+    """The indexes of the parentheses around the first subquery that ends in a locking clause. Raises ProgrammingError."""
+    for start, *_ in _clauses(reader):
+        if reader.depths[start] > 0:
+            opening = _opening(reader, start)
+            closing = reader.closing(opening)
+            return None if closing is None else (opening, closing)
+    return None
+
+
+def _clauses(reader: Reader) -> Iterator[tuple[int, int, RowLock]]:
+    """Each locking clause with the span of its lexemes."""
+    for index in range(reader.end):
+        behind = _behind_strength(reader, index)
+        if behind is not None and (reader.depths[index] == 0 or _in_query(reader, index)):
+            lock, end = _row_lock(reader, index, behind)
+            yield index, end, lock
 
 
 def _behind_strength(reader: Reader, index: int) -> int | None:
@@ -176,13 +191,13 @@ def _behind_strength(reader: Reader, index: int) -> int | None:
 
 def _in_query(reader: Reader, index: int) -> bool:
     """Whether the innermost bracket around `index` begins with a query."""
-    depth = reader.depths[index]
-    opening = next((at for at in range(index - 1, -1, -1) if reader.depths[at] < depth), 0)
+    opening = _opening(reader, index)
     return reader.word(opening + 1) in _QUERY_WORDS or reader.symbol(opening + 1) == "("
 
 
-def _strength(reader: Reader, index: int, behind: int) -> str:
-    return " ".join(reader.word(at) for at in range(index, behind))
+def _opening(reader: Reader, index: int) -> int:
+    depth = reader.depths[index]
+    return next((at for at in range(index - 1, -1, -1) if reader.depths[at] < depth), 0)
 
 
 def _row_lock(reader: Reader, start: int, behind: int) -> tuple[RowLock, int]:

@@ -15,7 +15,7 @@ from threading import Lock
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from duckraft.engine.dialects.additions.naming import column_names
+from duckraft.engine.dialects.naming import column_names
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.pg_catalog.layout import INFORMATION, SCHEMA, relations

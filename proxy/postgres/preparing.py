@@ -202,7 +202,12 @@ class Preparer:
         kind = classify(sql).kind
         if kind is StatementKind.TRANSACTION:
             return Prepared(sql, sql, kind, ())
-        text = translated(self._state.session.context, sql, values)
+        text = translated(
+            self._state.session.context,
+            sql,
+            {str(number): known for number, oid in enumerate(declared, 1) if (known := duckdb_type(oid))},
+            {str(number): value for number, value in enumerate(values, 1)},
+        )
         is_catalog = text is not sql and is_about_catalog(text)
         bounded = self._texts.written(self._state.session, text, kind)
         if bounded is not None:

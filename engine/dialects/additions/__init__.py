@@ -8,18 +8,20 @@ have and mean otherwise (`postgresql`).
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping
 from functools import partial
-from typing import Any
+from types import MappingProxyType
 
 from ...gateway.databases import MAIN
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ...running.context import Context
 from ...sql.declared_types import with_types_in_full
 from ...storage import duck
+from ..operators.rewriter import with_operators
 from .moments import ZONED
 from .words import WORDS
 
+_NOTHING: Mapping[str, str] = MappingProxyType({})
 _CONCERNED = re.compile(
     r"pg_|information_schema|::\s*\"?(?:reg|oid|name|char|int2vector|cstring|xid|jsonb|_)|\bas\s+(?:reg|jsonb)|\bbytea\b|\bpublic\b"
     r"|\b(?:version|to_reg\w+|set_config|current_(?:schemas?|setting|database|catalog|user|role)|session_user|format_type"
@@ -29,16 +31,13 @@ _CONCERNED = re.compile(
     r"|\bsubstring\s*\(.*'"
     rf"|\b(?:{'|'.join(WORDS)})\s*[.]"
     r"|(?:::|\bas)\s*(?:numeric|dec|decimal|float)\b|\bcollate\s+\"default"
-    r"|\}'\)*\s*::[^'$;]*\[|\b(?:any|all)\s*\(\s*e?'\{|\bdefault\s+'\{|\bunnest\s*\(.*,|#>|\bduckraft\"?\s*\.[^.,;()]+\.",
+    r"|\}'\)*\s*::[^'$;]*\[|\b(?:any|all)\s*\(\s*e?'\{|\bdefault\s+'\{|\bunnest\s*\(.*,|\bduckraft\"?\s*\.[^.,;()]+\.",
     re.IGNORECASE | re.DOTALL,
 )
 """A text in which this finds nothing is none of ours."""
 
 _WITHOUT_COLUMNS = re.compile(r"select\s*(?:from\b|where\b|[);]|\Z)")
 _GROUPS = re.compile(r"\bgroup\s+by\b", re.IGNORECASE)
-_OF_JSONB = re.compile(
-    r"@>|<@|#>\s*array|[\w\")'\]]\s*\?\s*[|&'$]|[<=>].*\bjsonb\b|\bjsonb\b.*[<=>]", re.IGNORECASE | re.DOTALL
-)
 _DEFINES = re.compile(r"\s*(?:create|alter)\s[^(]*\btable\b", re.IGNORECASE)
 _OF_CATALOG = (SCHEMA, INFORMATION, "UINTEGER", "USMALLINT", "UBIGINT")
 """Our relations and functions, and the types that stand for OIDs and vectors of these."""
@@ -78,7 +77,6 @@ _HINTS = (
     "btrim",
     "uuid_generate",
     "'{",
-    "#>",
     "unnest",
     "duckraft",
     "substring",
@@ -90,11 +88,17 @@ _HINTS = (
 """Of these every such text has one. Looking for them takes a microsecond, thirty times less than the expression."""
 
 
-def translated(context: Context, sql: str, values: Sequence[Any] | None = None) -> str:
+def translated(
+    context: Context,
+    sql: str,
+    types: Mapping[str, str] = _NOTHING,
+    values: Mapping[str, object] = _NOTHING,
+) -> str:
     """The text to run in the place of `sql`, with all that it reads up to date.
 
-    It is the very same object where it mentions nothing of PostgreSQL's catalog or types. values: of its parameters,
-    from whoever asks anew for each run of a text of which `goes_by_values` says so. Raises errors.Error.
+    It is the very same object where nothing changes. types: DuckDB's of the parameters that have one, by number or
+    name. values: of the parameters, from whoever asks again for each run of a text of which `goes_by_values` says so.
+    Raises errors.Error.
     """
     if _DEFINES.match(sql) is not None:
         sql = with_types_in_full(sql)
@@ -106,7 +110,7 @@ def translated(context: Context, sql: str, values: Sequence[Any] | None = None) 
         from .ctids import with_ctids
 
         sql = with_ctids(context, sql)
-    sql = _by_tables(context, sql, values)
+    sql = with_operators(context, _by_tables(context, sql), partial(_rewritten, context), types, values)
     if "\\" in sql or "'{" in sql or ZONED.search(sql) is not None:
         from .untyped import with_types
 
@@ -119,18 +123,17 @@ def goes_by_values(sql: str) -> bool:
     return "$" in sql and ("@>" in sql or "<@" in sql)
 
 
-def _by_tables(context: Context, sql: str, values: Sequence[Any] | None) -> str:
+def _by_tables(context: Context, sql: str) -> str:
     """The text without those of PostgreSQL's forms whose meaning depends on the tables that it names."""
     folded = sql.lower()
     has_groups = "group" in folded and _GROUPS.search(sql) is not None
-    has_operators = "jsonb" in folded or "?" in sql or "@" in sql or "#>" in sql
     has_serials = "pg_get_serial_sequence" in folded
     has_identities = _may_give_identities(context, folded)
     has_cascade = "truncate" in folded and ("cascade" in folded or "only" in folded)
-    if not (has_groups or has_operators or has_serials or has_identities or has_cascade):
+    if not (has_groups or has_serials or has_identities or has_cascade):
         return sql
     from ...running.forwarding import forwarding
-    from . import grouping, identities, jsonb, serials, tables, truncating
+    from . import grouping, identities, serials, tables, truncating
 
     if has_groups or has_serials or has_cascade:
         forwarding.catch_up(context)
@@ -142,8 +145,6 @@ def _by_tables(context: Context, sql: str, values: Sequence[Any] | None) -> str:
         sql = grouping.with_dependent_columns(sql, partial(tables.table_named, context))
     if has_serials:
         sql = serials.with_sequences(context, sql)
-    if has_operators and _OF_JSONB.search(sql) is not None:
-        sql = jsonb.with_operators(sql, partial(tables.is_json, context, folded), values)
     return sql
 
 

@@ -11,21 +11,18 @@ Leaves to others: texts that are compared with an array of the catalog (`rewriti
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis
-from ...types import quote_string
+from ..array_literals import array_items, listed
 from ..edits import Edit, commas, folded_at, text_at
 from .forms import is_in_from, unnest_of_several
 
-_ITEM = re.compile(r'\s*(?:"((?:[^"\\]|\\.)*)"|([^\s",{}\\][^",{}\\]*))\s*(,|$)', re.DOTALL)
 _AMONG = {
     "= ANY ( )": "IN",
     "<> ALL ( )": "NOT IN",
     "!= ALL ( )": "NOT IN",
 }
-_ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 
 
 def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
@@ -47,30 +44,9 @@ def as_list(lexeme: Lexeme) -> str | None:
     return None if items is None else listed(items)
 
 
-def listed(items: Iterable[str | None]) -> str:
-    """A list of texts."""
-    return f"[{', '.join('NULL' if item is None else quote_string(item) for item in items)}]"
-
-
 def items_of(lexeme: Lexeme) -> list[str | None] | None:
     """The items of such a literal."""
-    text = (lexeme.string or "").strip()
-    if not (text.startswith("{") and text.endswith("}")):
-        return None
-    body = text[1:-1]
-    items: list[str | None] = []
-    position = 0
-    while position < len(body.rstrip()):
-        found = _ITEM.match(body, position)
-        if found is None:
-            return None
-        quoted, plain, _ = found.groups()
-        if quoted is None and plain.strip().upper() == "NULL":
-            items.append(None)
-        else:
-            items.append(plain.strip() if quoted is None else _ESCAPED.sub(r"\1", quoted))
-        position = found.end()
-    return items
+    return array_items(lexeme.string or "")
 
 
 def _among(lexemes: list[Lexeme], index: int, found: str) -> Edit | None:

@@ -16,8 +16,9 @@ from collections.abc import Iterable, Iterator
 from ...errors import DataError
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis
 from ...types import quote_string
+from ..array_literals import listed
 from ..edits import Edit, text_at
-from .arrays import items_of, listed
+from .arrays import items_of
 from .missing_types import is_cast, opening_of, operand_start
 
 _ESCAPE = re.compile(rb"\\(\\|[0-3][0-7]{2})")

@@ -18,9 +18,9 @@ from ...sql.names import folded, name_at
 from ...sql.reader import Reader
 from ...types import quote_identifier
 from ..edits import Edit, edited
+from ..naming import select_items
 from ..operands import is_column
 from .forms import alias_behind
-from .naming import select_items
 
 Lookup = Callable[[tuple[str, ...]], Table | None]
 

@@ -19,8 +19,8 @@ from ...lazy import dataclass
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis
 from ...types import quote_string
 from ..edits import Edit, commas, folded_at, text_at
+from ..naming import behind_call
 from .forms import alias_behind, is_in_from
-from .naming import behind_call
 from .templates import AT_RUN_TIME, to_read, to_write
 from .zones import ZONE, abbreviating
 

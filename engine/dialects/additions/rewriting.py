@@ -13,7 +13,7 @@ Only names, types and a few forms that DuckDB's grammar lacks change; everything
     duckraft.public.t                             the same without the name of the database
 
 Leaves to others: forms of PostgreSQL's that are not about names (`forms.py`, `arrays.py`, `renamed_functions.py`,
-`paths.py`, `substrings.py`), filling the relations (`pg_catalog/filling.py`).
+`substrings.py`), filling the relations (`pg_catalog/filling.py`).
 """
 
 from __future__ import annotations
@@ -31,12 +31,11 @@ from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.search_path import SearchPath
 from ...types import quote_identifier, quote_string
 from ..edits import Edit, commas, edited, folded_at, text_at
+from ..naming import aliases, named
 from . import bytea
 from .arrays import arrays, as_list
 from .forms import fields, forms, functions_in_from, of_vector
 from .missing_types import cast, is_cast
-from .naming import aliases, named
-from .paths import paths
 from .renamed_functions import calls
 from .substrings import patterns
 from .words import names_among_words
@@ -91,7 +90,6 @@ def rewritten(sql: str, meaning: Meaning) -> str:
         *arrays(lexemes),
         *bytea.casts(lexemes),
         *calls(lexemes, meaning.has_macro, meaning.time_zone),
-        *paths(lexemes),
         *patterns(lexemes),
         *names_among_words(lexemes),
         *fields(lexemes),

@@ -9,13 +9,6 @@ from ...running.context import Context
 from ...sql.search_path import MAIN, SearchPath
 
 
-def is_json(context: Context, sql: str, column: str) -> bool:
-    """Whether a column of this name is a JSON in all tables that a text may name. sql: in small letters."""
-    tables = (table for table in context.gateway.catalog.listed_tables() if table.name.lower() in sql)
-    kinds = {one.type for table in tables for one in table.columns if one.name.lower() == column.lower()}
-    return kinds == {"JSON"}
-
-
 def sequence_named(context: Context, name: tuple[str, ...]) -> Sequence | None:
     """The one that a name means in a session; None if there is none, or that is not certain."""
     found = (context.gateway.catalog.sequence(schema, name[-1]) for schema in _schemas(context, name))

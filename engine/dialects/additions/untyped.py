@@ -26,9 +26,9 @@ from ...sql.insert import parse_insert
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.names import name_at
 from ..edits import Edit, commas, edited, folded_at, text_at
+from ..naming import select_items
 from . import bytea, moments
 from .arrays import arrays, as_list, items_of
-from .naming import select_items
 
 _BEGINS = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE", "MERGE", "EXECUTE"})
 

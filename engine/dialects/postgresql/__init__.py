@@ -15,7 +15,7 @@ from ..edits import Edit
 from .calls import CALLS
 from .casts import cast
 from .names import names, quoted
-from .operators import arrow, descending, divide, limit, path, quantified, series, subscript
+from .operators import descending, divide, limit, quantified, series
 from .patterns import like, similar
 from .statement import Rule, Statement
 
@@ -25,8 +25,6 @@ _RULES: dict[str, Rule] = {
     "/-": divide,
     "/+": divide,
     "::": cast,
-    "->": arrow,
-    "->>": arrow,
     "ALL": quantified,
     "ANY": quantified,
     "AS": cast,
@@ -37,9 +35,6 @@ _RULES: dict[str, Rule] = {
     "LIMIT": limit,
     "OFFSET": limit,
     "SIMILAR": similar,
-    "[": subscript,
-    "#>": path,
-    "#>>": path,
     "~~": like,
     "~~*": like,
     "!~~": like,
@@ -47,7 +42,7 @@ _RULES: dict[str, Rule] = {
 }
 _NAMES = (*CALLS, *sorted(WORDS - {"BY"}))
 _CONCERNED = re.compile(
-    rf"/|::|->|#>|~~|\[\s*-|\b(?:all|any|desc|i?like|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
+    rf"/|::|~~|\b(?:all|any|desc|i?like|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
     re.IGNORECASE,
 )
 """A text in which this finds nothing means the same in both."""

@@ -1,6 +1,6 @@
 """Casts that DuckDB takes and PostgreSQL refuses, or that give another text.
 
-A text is no integer if it has a point; a number with a point that ends in 0 has none as a text; `varchar(2)` cuts.
+A text is no integer if it has a point; `varchar(2)` cuts.
 What type a column has is not known here: DuckDB folds `typeof(column) = …` away when it plans the statement.
 """
 
@@ -33,7 +33,6 @@ _INTEGER = re.compile(r"\s*[+-]?[0-9]+\s*")
 _BITS = {"smallint": 16, "integer": 32, "bigint": 64}
 _TRUE = frozenset({"t", "tr", "tru", "true", "y", "ye", "yes", "on", "1"})
 _FALSE = frozenset({"f", "fa", "fal", "fals", "false", "n", "no", "off", "of", "0"})
-_FLOATS = frozenset({"float4", "float8", "float", "real", "double"})
 _TIMES = frozenset({"date", "timestamp", "timestamptz"})
 _MOMENTS = {
     "now": "now()",
@@ -87,8 +86,6 @@ def cast(statement: Statement, index: int) -> Iterator[Edit]:
         yield from _of_literal(operand, literal, name)
     elif name in _INTEGERS:
         yield from _to_integer(statement, first, index, end, is_operator=is_operator)
-    elif name in _TEXTS and length is None and _may_be_float(lexemes, first, index):
-        yield from _to_text(statement, first, index, end, is_operator=is_operator)
     if literal is not None and length is not None and length.isdecimal():
         if len(literal) > int(length):
             yield Edit(operand.start, operand.end, quote_string(literal[: int(length)]))
@@ -133,16 +130,6 @@ def _to_integer(
         yield from _instead(lexemes, first, end, made, is_operator=is_operator)
 
 
-def _to_text(statement: Statement, first: int, index: int, end: int, *, is_operator: bool) -> Iterator[Edit]:
-    """A number of floating point has no `.0`."""
-    lexemes = statement.lexemes
-    column = statement.sql[lexemes[first].start : lexemes[index - 1].end]
-    plain = f"CAST({column} AS VARCHAR)"
-    short = f"regexp_replace({plain}, '[.]0$', '')"
-    made = f"CASE WHEN typeof({column}) IN ('DOUBLE', 'FLOAT') THEN {short} ELSE {plain} END"
-    yield from _instead(lexemes, first, end, made, is_operator=is_operator)
-
-
 def _instead(lexemes: list[Lexeme], first: int, end: int, made: str, *, is_operator: bool) -> Iterator[Edit]:
     """The whole cast, with parentheses around it or those of CAST, is another expression."""
     if is_operator:
@@ -165,12 +152,6 @@ def _behind_opening(lexemes: list[Lexeme], index: int) -> int:
         if depth < 0:
             return place + 1
     return index
-
-
-def _may_be_float(lexemes: list[Lexeme], first: int, last: int) -> bool:
-    """Whether it is a column, or cast to floating point."""
-    is_cast = text_at(lexemes, last - 2) == "::" and lexemes[last - 1].text.lower() in _FLOATS
-    return is_cast or is_column(lexemes, first, last)
 
 
 def _gives_text(lexemes: list[Lexeme], first: int, last: int) -> bool:

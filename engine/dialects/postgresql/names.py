@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from ...sql.classify import StatementKind
 from ...sql.lexer import Kind, Lexeme
-from ..additions.naming import named, select_items
 from ..additions.words import WORDS, as_name, names_among_words
 from ..edits import Edit, text_at
+from ..naming import named, select_items
 from .statement import Statement
 
 _MOMENTS = frozenset({"CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP"})

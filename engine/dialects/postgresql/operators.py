@@ -7,13 +7,9 @@ from collections.abc import Iterator
 from ...sql.classify import StatementKind
 from ...sql.lexer import Kind
 from ..additions.forms import is_in_from
-from ..additions.missing_types import operand_start
 from ..edits import Edit, text_at
 from ..operands import behind_type, closing, is_column
 from .statement import Statement
-
-_ARROWS = frozenset({"->", "->>"})
-_BEFORE_SUBSCRIPTS = frozenset({")", "]"})
 
 
 def divide(statement: Statement, index: int) -> Iterator[Edit]:
@@ -53,19 +49,6 @@ def series(statement: Statement, index: int) -> Iterator[Edit]:
         yield Edit(end, end, ")", closes=True)
 
 
-def arrow(statement: Statement, index: int) -> Iterator[Edit]:
-    """A value of a JSON, which DuckDB takes for a lambda that reaches as far as it can."""
-    lexemes = statement.lexemes
-    if text_at(lexemes, index - 2) in _ARROWS or not _is_key(statement, index + 1):
-        return
-    end = index + 2
-    while text_at(lexemes, end) in _ARROWS and _is_key(statement, end + 1):
-        end += 2
-    begin = lexemes[operand_start(lexemes, index)].start
-    yield Edit(begin, begin, "(")
-    yield Edit(lexemes[end - 1].end, lexemes[end - 1].end, ")", closes=True)
-
-
 def quantified(statement: Statement, index: int) -> Iterator[Edit]:
     """`= ANY (…)` and the like, of an array: nothing is known of one that is NULL, where DuckDB says false or true.
 
@@ -99,41 +82,3 @@ def _as_list(statement: Statement, index: int, end: int) -> Iterator[Edit]:
     if is_whole and last > begin + 2 and end < len(lexemes):
         yield Edit(lexemes[index - 1].start, lexemes[begin + 1].end, operator)
         yield Edit(lexemes[last].start, lexemes[end].end, ")")
-
-
-def path(statement: Statement, index: int) -> Iterator[Edit]:
-    """`data #>> $1`, whose value is a text such as `{a,0}`; a path that stands in the text is written anew before."""
-    lexemes = statement.lexemes
-    if index + 1 >= len(lexemes) or lexemes[index + 1].kind is not Kind.PARAMETER:
-        return
-    start = lexemes[operand_start(lexemes, index)].start
-    function = "json_extract_string" if lexemes[index].text == "#>>" else "json_extract"
-    steps = f"translate(CAST({lexemes[index + 1].text} AS VARCHAR), '{{}}\" ', '')"
-    quoted = f"""'$."' || replace({steps}, ',', '"."') || '"'"""
-    found = f"""regexp_replace({quoted}, '[.]"([0-9]+)"', '[\\1]', 'g')"""
-    yield Edit(start, start, f"{function}(")
-    yield Edit(lexemes[index].start, lexemes[index + 1].end, f", {found})")
-
-
-def _is_key(statement: Statement, index: int) -> bool:
-    lexemes = statement.lexemes
-    return index < len(lexemes) and lexemes[index].kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
-
-
-def subscript(statement: Statement, index: int) -> Iterator[Edit]:
-    """There is nothing before the first element; DuckDB counts negative numbers from the end."""
-    lexemes = statement.lexemes
-    before = lexemes[index - 1] if index else None
-    if before is None or not (before.text in _BEFORE_SUBSCRIPTS or before.kind in (Kind.WORD, Kind.QUOTED)):
-        return
-    if (
-        before.upper == "ARRAY"
-        or text_at(lexemes, index + 1) != "-"
-        or lexemes[index + 2].kind is not Kind.NUMBER
-    ):
-        return
-    start, end = lexemes[index + 1].start, lexemes[index + 2].end
-    if closing(lexemes, index) == index + 3:
-        yield Edit(start, end, "NULL")
-    elif text_at(lexemes, index + 3) == ":":
-        yield Edit(start, end, "1")

@@ -66,7 +66,9 @@ def show_catalog(checker: Checker, statement: Statement) -> None:
 
 
 def change(checker: Checker, statement: Statement) -> None:
-    checker.judge.check(uses_of_change(checker.connection, _short(without_conflict_target(statement.text))))
+    # A subquery that locks rows is checked for that when it runs, as a statement of its own.
+    sql = without_row_locks(without_conflict_target(statement.text))
+    checker.judge.check(uses_of_change(checker.connection, _short(sql)))
 
 
 def _short(sql: str) -> str:

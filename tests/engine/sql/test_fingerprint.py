@@ -39,7 +39,7 @@ def test_other_lexemes_are_another_shape(other: str) -> None:
         "select 1 -- one",
         "select /* one */ 1",
         "select 'a",
-        r"select '\a'",
+        r"select e'\\a'",
     ],
 )
 def test_what_is_unusual_has_no_shape(text: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.dialects.additions.naming import column_names
+from duckraft.engine.dialects.naming import column_names
 
 
 @pytest.mark.parametrize(

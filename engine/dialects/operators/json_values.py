@@ -1,9 +1,8 @@
-"""What `jsonb` says of two values, as expressions over DuckDB's JSON, which are texts.
+"""SQL for equality, order and containment of `jsonb` values, over DuckDB's JSON, which is text.
 
-Promises: containment is exact where one side is known. Where neither is, it looks two levels deep, and is an error if
-the answer lies deeper: DuckDB takes four times as long to plan each further level. Arrays and objects are ordered by
-their texts, and are equal only if their numbers are written alike.
-Leaves to others: operands that are NULL, and where the operators stand (`jsonb.py`).
+Promises: containment is exact if one side is known. If neither is, it looks two levels deep, and is an error if the
+answer lies deeper: DuckDB takes four times as long to plan each further level. Fractional numbers compare as DOUBLE.
+Leaves to others: operands that are NULL (`json_operators.py`).
 """
 
 from __future__ import annotations
@@ -11,11 +10,14 @@ from __future__ import annotations
 from typing import Any
 
 from ...types import quote_string
+from .calls import substituted
+from .json_text import STRING
 
 _DEPTH = 2
 _TOO_DEEP = (
     "error('both sides of @> nest too deep: write one into the statement, or take their parts with ->')"
 )
+_NO_ORDER = "error('ordering jsonb arrays or objects of the same size is not supported')"
 _RANKS = (
     "WHEN 'NULL' THEN 0 WHEN 'VARCHAR' THEN 1 WHEN 'BOOLEAN' THEN 3 WHEN 'ARRAY' THEN 4 WHEN 'OBJECT' THEN 5"
 )
@@ -23,14 +25,29 @@ _RANKS = (
 _EXACT_BELOW = 2**53
 
 
-def ordered(value: str) -> str:
-    """What compares as a JSON does. Whole numbers may have more digits than a DOUBLE."""
+def normalized(value: str) -> str:
+    """A text that is the same for equal values."""
+    return substituted(f"json_normalize({value})", rf"({STRING})|[.]0\b", r"\1")
+
+
+def sort_key(value: str) -> str:
+    """What sorts as `jsonb` does, except that arrays or objects of one size sort by their text."""
+    return f"({_size_key(value)}, if({_rank(value)} = 1, json_extract_string({value}, '$'), {normalized(value)}))"
+
+
+def compared(left: str, operator: str, right: str) -> str:
+    """An ordering comparison. It fails for different arrays or objects of one size."""
+    differ = f"{normalized(left)} <> {normalized(right)}"
+    is_open = f"{_rank(left)} > 3 AND {_size_key(left)} = {_size_key(right)} AND {differ}"
+    return f"if({is_open}, {_NO_ORDER}, {sort_key(left)} {operator} {sort_key(right)})"
+
+
+def _size_key(value: str) -> str:
+    """The kind of a value, then its number or its size. An empty array sorts before everything."""
     text = f"CAST({value} AS VARCHAR)"
-    return (
-        f"({_rank(value)}, coalesce(TRY_CAST({text} AS DOUBLE), 0), coalesce(TRY_CAST({text} AS HUGEINT), 0),"
-        f" CASE {_rank(value)} WHEN 2 THEN '' WHEN 1 THEN json_extract_string({value}, '$')"
-        f" ELSE CAST(json_normalize({value}) AS VARCHAR) END)"
-    )
+    size = f"json_array_length({value}) + len(json_keys({value}))"
+    rank = f"if({_is(value, 'ARRAY')} AND {size} = 0, -1, {_rank(value)})"
+    return f"({rank}, coalesce(TRY_CAST({text} AS DOUBLE), {size}), coalesce(TRY_CAST({text} AS HUGEINT), 0))"
 
 
 def keys(value: str) -> str:
@@ -97,7 +114,7 @@ def _has(whole: str, part: str, depth: int) -> str:
     else:
         inner = f"CASE WHEN len({_children(part)}) = 0 THEN true ELSE {_TOO_DEEP} END"
     return (
-        f"CASE WHEN {_rank(whole)} <> {_rank(part)} THEN false WHEN {ordered(whole)} = {ordered(part)} THEN true"
+        f"CASE WHEN {_rank(whole)} <> {_rank(part)} THEN false WHEN {normalized(whole)} = {normalized(part)} THEN true"
         f" WHEN {_rank(part)} < 4 THEN false ELSE {inner} END"
     )
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
-from ...types import quote_identifier
+from ..sql.lexer import Kind, Lexeme, matching_parenthesis, significant
+from ..types import quote_identifier
 
 _BEHIND = frozenset(
     {

@@ -1,0 +1,135 @@
+"""PostgreSQL's arithmetic for dates, times and intervals, and its names of time zones."""
+
+from __future__ import annotations
+
+import re
+
+from .calls import Call, Operand, substituted
+
+_ZONED = "TIMESTAMP WITH TIME ZONE"
+_ONE_UNIT = re.compile(r"\s*[-+]?\d+\s*[a-zA-Z]*\s*")
+_ABBREVIATIONS = {
+    "UTC": "+0",
+    "GMT": "+0",
+    "UCT": "+0",
+    "Z": "+0",
+    "ZULU": "+0",
+    "WET": "+0",
+    "BST": "+1",
+    "CET": "+1",
+    "CEST": "+2",
+    "MET": "+1",
+    "EET": "+2",
+    "EEST": "+3",
+    "JST": "+9",
+    "AEST": "+10",
+    "EST": "-5",
+    "EDT": "-4",
+    "CST": "-6",
+    "CDT": "-5",
+    "MST": "-7",
+    "MDT": "-6",
+    "PST": "-8",
+    "PDT": "-7",
+    "AST": "-4",
+    "HST": "-10",
+}
+"""Hours east of UTC. In PostgreSQL an abbreviation is a fixed offset; DuckDB takes some for regions."""
+_WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
+
+
+def add(call: Call) -> str:
+    """`+`."""
+    left, right = (_beside(one, other) for one, other in (call.operands, call.operands[::-1]))
+    if left.type == "INTERVAL" and right.type == _ZONED:
+        return _shifted(call, right, "+", left) or call.with_operands((left, right))
+    return _shifted(call, left, "+", right) or call.with_operands((left, right))
+
+
+def _beside(operand: Operand, other: Operand) -> Operand:
+    """An untyped literal that is added to a time or an interval is an interval."""
+    is_open = operand.is_untyped and operand.literal is not None and other.type != "DATE"
+    return operand.cast("INTERVAL") if is_open else operand
+
+
+def subtract(call: Call) -> str:
+    """`-`. An untyped operand has the type of the other one."""
+    left, right = call.operands
+    if left.type == "" and (left.literal is not None or right.type != "INTERVAL"):
+        left = left.cast(right.type or "")
+    elif right.type == "" and left.type != "TIME WITH TIME ZONE":
+        right = right.cast(left.type or "")
+    kinds = {left.type, right.type}
+    if kinds == {"DATE"}:
+        refusal = "error('cannot subtract infinite dates')"
+        return call.let(
+            (left, right), f"if(isinf({{0}})::INT8 + isinf({{1}})::INT8 > 0, {refusal}, {{0}} - {{1}})".format
+        )
+    if kinds == {"TIME"}:
+        return f"((DATE '2000-01-01' + {left.sql}) - (DATE '2000-01-01' + {right.sql}))"
+    if _ZONED in kinds and all(kind and kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
+        # The elapsed time. DuckDB subtracts local days, which are not all 24 hours long.
+        return f"(timezone('UTC', {left.cast(_ZONED).sql}) - timezone('UTC', {right.cast(_ZONED).sql}))"
+    return _shifted(call, left, "-", right) or call.with_operands((left, right))
+
+
+def _shifted(call: Call, moment: Operand, sign: str, interval: Operand) -> str | None:
+    """PostgreSQL adds months and days before hours, DuckDB after them. That matters where clocks change."""
+    if moment.type != _ZONED or interval.type != "INTERVAL" or _ONE_UNIT.fullmatch(interval.literal or ""):
+        return None
+    days = "date_trunc('day', {1})"
+    template = f"({{0}}) {sign} {days} {sign} ({{1}} - {days})"
+    if interval.is_simple:
+        return f"({template.format(moment.sql, f'({interval.sql})')})"
+    return call.let((moment, interval), template.format)
+
+
+def scale(call: Call) -> str | None:
+    """`*` and `/` of an interval and a number."""
+    left, right = (one.cast("DOUBLE") if one.is_untyped else one for one in call.operands)
+    if "INTERVAL" not in (left.type, right.type):
+        return None
+    if call.operator == "*":
+        return call.with_operands((left, right))
+    return call.let(
+        (left, right), """if({1} = 0 AND {0} IS NOT NULL, error('division by zero'), "/"({0}, {1}))""".format
+    )
+
+
+def at_time_zone(call: Call) -> str:
+    """`AT TIME ZONE`."""
+    moment, zone = call.operands
+    return call.with_operands((moment.cast(_ZONED) if moment.type == "" else moment, _zone(call, zone)))
+
+
+def truncate(call: Call) -> str | None:
+    """`date_trunc(field, timestamptz, zone)`."""
+    if len(call.operands) != 3:
+        return None
+    field, moment, zone = call.operands
+    local = "timezone({2}, {1})"
+    truncated = f"date_trunc({{0}}, {local})"
+    # Subtracting keeps the offset in the hour that occurs twice.
+    is_short = f"lower({{0}}) IN {_WITHIN_HOUR} AND isfinite({{1}})"
+    template = f"if({is_short}, {{1}} - ({local} - {truncated}), timezone({{2}}, {truncated}))"
+    return call.let((field.cast("VARCHAR"), moment.cast(_ZONED), _zone(call, zone)), template.format)
+
+
+def _zone(call: Call, zone: Operand) -> Operand:
+    """A time zone as DuckDB names it. PostgreSQL counts the hours of `UTC+3` to the west, as POSIX does."""
+    if zone.type == "INTERVAL" or "/" in (zone.literal or "") or (zone.literal or "").upper() == "UTC":
+        return zone
+    known = " ".join(f"WHEN '{name}' THEN 'GMT{hours}'" for name, hours in _ABBREVIATIONS.items())
+
+    def write(name: str) -> str:
+        offset = f"'GMT' || translate({substituted(name, '^[A-Za-z]*', '')}, '+-', '-+')"
+        refusal = (
+            f"""error('time zone "' || {name} || '" is not supported: use a name such as Europe/Berlin')"""
+        )
+        return (
+            f"CASE WHEN regexp_full_match({name}, '[A-Za-z]*[-+][0-9][0-9]?(:[0-9][0-9])?') THEN {offset}"
+            f" WHEN length({name}) > 4 THEN {name}"
+            f" WHEN {name} IS NOT NULL THEN CASE upper({name}) {known} ELSE {refusal} END END"
+        )
+
+    return zone.written(call.let([zone.cast("VARCHAR")], write))

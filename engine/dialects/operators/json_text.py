@@ -1,0 +1,49 @@
+"""SQL that keeps the digits of JSON numbers, and prints a document as PostgreSQL prints `jsonb`.
+
+DuckDB's JSON functions turn every fractional number into a DOUBLE. So a document is *protected* first: each number
+becomes a string that begins with U+0000, which PostgreSQL allows in no `jsonb`.
+"""
+
+from __future__ import annotations
+
+from .calls import bind, string, substituted
+
+STRING = r'"(?:[^"\\]|\\.)*"'
+"""A regular expression for a JSON string."""
+_MARK = r'"\u0000'
+_TOKENS = string(f'{STRING}:?|[^"]+')
+_EXPONENT = r'^"\\u0000.*[eE]'
+_AT_POINT = string(r"\1.\2")
+_WITHOUT_EXPONENT = bind(
+    "regexp_extract(__t, '(.{7}-?)([0-9]+)[.]?([0-9]*).(.*).', ['h', 'w', 'f', 'e'])",
+    "__n",
+    "__n.h || rtrim(regexp_replace(repeat('0', -__n.e::INT16) || __n.w || __n.f"
+    " || repeat('0', __n.e::INT16 - len(__n.f)),"
+    f""" printf('^0*(.+)(.{{%d}})$', greatest(len(__n.f) - __n.e::INT16, 0)), {_AT_POINT}), '.') || '"'""",
+)
+"""The protected number `__t` in positional notation. Its parts: head, whole digits, fraction, exponent."""
+
+
+def protected(document: str) -> str:
+    """The document with its numbers as marked strings."""
+    marked = substituted(document, rf"({STRING})|(-?\d[\d.eE+-]*)", r'\1"\\u0000\2"')
+    return f"CAST(replace({marked}, {string(_MARK + chr(34))}, '') AS JSON)"
+
+
+def as_json(document: str) -> str:
+    """The text of a protected document, without blanks and with its keys in their order."""
+    return substituted(document, r'"\\u0000([^"]*)"', r"\1")
+
+
+def as_jsonb(document: str) -> str:
+    """The text of a protected document: shorter keys first, a blank after `:` and `,`, no exponents.
+
+    Each key gets its length as a marked prefix, by which `json_normalize` then sorts it.
+    """
+    token = (
+        rf"""CASE WHEN suffix(__t, '":') THEN printf({string(_MARK + "K%07d%s")}, strlen(__t[:-2] ->> '$'), __t[2:])"""
+        rf" WHEN regexp_matches(__t, {string(_EXPONENT)}) THEN {_WITHOUT_EXPONENT} ELSE __t END"
+    )
+    tokens = f"list_transform(regexp_extract_all({document}, {_TOKENS}), lambda __t: {token})"
+    lines = f"json_pretty(json_normalize(list_aggr({tokens}, 'string_agg', '')))"
+    return substituted(lines, r'(,)\n( ) *|\n *|\\u0000K\d{7}|"\\u0000([-\d.]+)"', r"\1\2\3")

@@ -1,0 +1,263 @@
+"""Rewrites the operators of one statement.
+
+Promises: a statement to which no rule applies comes back as the same object: in microseconds, if its shape is known.
+Leaves to others: the rest of the dialect, which is applied to the result.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+
+from ...running.context import Context
+from ...sql.classify import StatementKind, classify
+from ...sql.dialect import Dialect
+from ...sql.lexer import Kind, significant
+from ..naming import named
+from .calls import UNKNOWN, UNTYPED, Call, Operand
+from .operand_types import Names, Shape, ask, probe, shape_of
+from .parser import Expressions, Node
+from .rules import RULES, Rule
+
+_ADDITIONS = re.compile(r"@>|<@|#[->]|\?|jsonb|json_each|to_char|date_trunc", re.IGNORECASE)
+"""A text without any of these needs no rule in DuckDB's dialect."""
+_KINDS = frozenset(
+    {
+        *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE),
+        *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE),
+        *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
+        *(StatementKind.ALTER, StatementKind.PREPARED, StatementKind.COPY_TO),
+    }
+)
+_CAST_TYPES = {
+    "JSON": ("JSON", "json"),
+    "JSONB": ("JSON", "jsonb"),
+    "TEXT": ("VARCHAR", ""),
+    "VARCHAR": ("VARCHAR", ""),
+}
+_GIVES_JSON = re.compile(r"(?:json_\w+|\w*to_json)\(\)")
+_REPEATABLE = frozenset({"()", "SIGN", "CAST", "LITERAL", "ARRAY", "+", "-", "*"})
+
+
+def with_operators(
+    context: Context,
+    sql: str,
+    translate: Callable[[str], str],
+    types: Mapping[str, str],
+    values: Mapping[str, object],
+) -> str:
+    """The statement with DuckDB's SQL for PostgreSQL's operators. Raises errors.Error.
+
+    translate: applies the steps that follow this one. types: DuckDB's of the parameters that have one, by number or
+    name. values: of the parameters, if the result is only for this run.
+    """
+    is_postgresql = context.dialect is Dialect.POSTGRESQL
+    if not is_postgresql and _ADDITIONS.search(sql) is None:
+        return sql
+    shape = shape_of(context, sql, types)
+    if shape.is_plain:
+        return sql
+    if classify(sql).kind not in _KINDS:
+        shape.keep(is_plain=True)
+        return sql
+    statement = _Statement(context, Expressions(sql), shape, types, values)
+    text = statement.rewritten(with_probes=True)
+    is_complete = True
+    while statement.probed:
+        found = ask(context, statement.rewritten(with_probes=True, with_nulls=True), translate)
+        is_complete = bool(found)
+        shape.types.update((statement.probed[number], kind) for number, kind in found.items())
+        text = statement.rewritten(with_probes=is_complete)
+    if is_complete:
+        shape.keep(is_plain=not statement.has_rules)
+    return text
+
+
+class _Statement:
+    """probed: the keys of the operands whose types the last pass has asked for. has_rules: it has applied a rule."""
+
+    def __init__(
+        self,
+        context: Context,
+        expressions: Expressions,
+        shape: Shape,
+        types: Mapping[str, str],
+        values: Mapping[str, object],
+    ) -> None:
+        self._expressions = expressions
+        self._shape = shape
+        self._types = types
+        self._values = values
+        self._names = Names(context, expressions)
+        self._is_postgresql = context.dialect is Dialect.POSTGRESQL
+        self._is_stored = expressions.defines_table
+        marks = sorted(
+            node.first
+            for node in expressions.nodes
+            if node.operator == "VALUE" and expressions.words[node.first] == "?"
+        )
+        self._numbers = {index: str(number) for number, index in enumerate(marks, start=1)}
+        extractions = (
+            node for node in expressions.nodes if node.operator in ("->", "->>", "#>", "#>>", "[]")
+        )
+        self._uses = Counter(map(self._words, extractions)) if "GROUP" in expressions.words else Counter()
+        self._aliases = dict(named(significant(expressions.sql)))
+        self._done: dict[Node, Operand] = {}
+        self._changed: set[Node] = set()
+        self._with_probes = self._with_nulls = False
+        self.probed: list[str] = []
+        self.has_rules = False
+
+    def rewritten(self, *, with_probes: bool, with_nulls: bool = False) -> str:
+        """The text. A call whose types are not known yet is a probe, or else gets UNKNOWN for them."""
+        self._with_probes, self._with_nulls = with_probes, with_nulls
+        self._done, self._changed, self.probed = {}, set(), []
+        for node in self._expressions.nodes:
+            self._done[node] = self._translated(node)
+        sql = self._expressions.sql
+        return self._spliced(0, len(sql), self._expressions.roots, {}) if self._changed else sql
+
+    def _spliced(self, start: int, end: int, children: Iterable[Node], others: Mapping[Node, Operand]) -> str:
+        """A part of the user's text with the translations of the expressions in it."""
+        sql, pieces = self._expressions.sql, []
+        for child in children:
+            first, last = self._expressions.span(child)
+            alias = self._aliases.get(last, "") if child.clause == "SELECT" and child in self._changed else ""
+            text = (others.get(child) or self._done[child]).sql
+            # A translation may begin or end with a word where the user had a symbol.
+            pieces += [sql[start:first], f" {text}{alias} " if text != sql[first:last] else text]
+            start = last
+        return "".join(pieces) + sql[start:end]
+
+    def _with_operands(self, node: Node, operands: Sequence[Operand]) -> str:
+        others = dict(zip(node.operands, operands, strict=False))
+        return self._spliced(*self._expressions.span(node), node.children, others)
+
+    def _translated(self, node: Node) -> Operand:
+        operands = tuple(self._done[one] for one in node.operands)
+        plain = self._as_written(node, operands)
+        result = self._by_rules(node, operands) if node.operator in RULES else None
+        if isinstance(result, str):
+            result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
+        if result is not None and result.extraction is not None and self._uses[self._words(node)] > 1:
+            result = replace(result, extraction=None)  # It has to stay the expression that is grouped by.
+        result = replace(result or plain, has_parameter=plain.has_parameter)
+        if result.sql != plain.sql or not self._changed.isdisjoint(node.children):
+            self._changed.add(node)
+        return result
+
+    def _as_written(self, node: Node, operands: tuple[Operand, ...]) -> Operand:
+        """The expression without a rule, with what its text says about its type."""
+        if node.operator == "VALUE":
+            return self._value(node)
+        text = self._with_operands(node, ())
+        if node.operator == "NAME":
+            *_, qualifier, name = (
+                "",
+                *(one.identifier for one in self._expressions.lexemes[node.first : node.last : 2]),
+            )
+            declared, is_key = self._names.column(qualifier, name)
+            return Operand(text, None, declared, is_key, is_simple=True)
+        whole = Operand(
+            text,
+            declared="json" if _GIVES_JSON.fullmatch(node.operator) else "",
+            is_simple=node.operator in _REPEATABLE
+            and node.operands == node.children
+            and all(one.is_simple for one in operands),
+            has_parameter=any(self._done[one].has_parameter for one in node.children),
+        )
+        match node.operator, operands:
+            case "()", [inner]:
+                return replace(inner, sql=text)
+            case "SIGN", [Operand(type="INTEGER" | "DECIMAL", literal=str()) as number]:
+                return replace(whole, type=number.type, literal="".join(self._words(node)))
+            case "CAST" | "LITERAL", [inner]:
+                kind, declared = _CAST_TYPES.get(node.detail.removeprefix("PG_CATALOG . "), (None, ""))
+                literal = inner.literal if inner.type == UNTYPED else None
+                return replace(whole, type=kind, declared=declared, literal=literal, value=inner.value)
+        return whole
+
+    def _value(self, node: Node) -> Operand:
+        lexeme = self._expressions.lexemes[node.first]
+        if lexeme.kind is Kind.NUMBER:
+            return Operand(
+                lexeme.text,
+                "INTEGER" if lexeme.text.isdecimal() else "DECIMAL",
+                literal=lexeme.text,
+                is_simple=True,
+            )
+        if lexeme.kind is not Kind.PARAMETER:
+            return Operand(lexeme.text, UNTYPED, literal=lexeme.string, is_simple=True)
+        name = self._numbers.get(node.first, lexeme.text[1:])
+        kind = self._types.get(name, UNTYPED)
+        null = f"CAST(NULL AS {kind})" if kind else "NULL"
+        return Operand(
+            null if self._with_nulls else f"${name}",
+            kind,
+            "jsonb" if kind == "JSON" else "parameter",
+            value=self._values.get(name),
+            is_simple=True,
+            has_parameter=True,
+        )
+
+    def _by_rules(self, node: Node, operands: tuple[Operand, ...]) -> Operand | str | None:
+        expressions = self._expressions
+        call = Call(
+            node.operator,
+            operands,
+            node.detail,
+            node.clause,
+            expressions.span(node)[0] + 1,
+            partial(self._with_operands, node),
+            self._is_postgresql,
+            self._is_stored,
+            expressions.has_alias(node),
+        )
+        rules = [rule for rule in RULES[node.operator] if self._may_apply(rule, call)]
+        if any(rule.families or rule.needs_types for rule in rules):
+            call = replace(call, operands=tuple(map(self._typed, node.operands)))
+            asked = {
+                key: one.sql
+                for key, one in zip(map(self._key, node.operands), call.operands, strict=True)
+                if one.type is None
+            }
+            if asked:
+                self.probed += asked
+                return probe(enumerate(asked.values(), start=len(self.probed) - len(asked)))
+        for rule in rules:
+            if not rule.families or any(one.family in rule.families for one in call.operands):
+                self.has_rules = True
+                if (result := rule.rewrite(call)) is not None:
+                    return result
+        return None
+
+    def _may_apply(self, rule: Rule, call: Call) -> bool:
+        if not (self._is_postgresql or rule.is_addition) or not rule.when(call):
+            return False
+        is_seen = any(one.family in rule.families for one in call.operands)
+        return not rule.families or is_seen or not self._names.families.isdisjoint(rule.families)
+
+    def _typed(self, node: Node) -> Operand:
+        operand = self._done[node]
+        if operand.type is not None:
+            return operand
+        kind = self._shape.types.get(self._key(node), None if self._with_probes else UNKNOWN)
+        if kind == "JSON":
+            return replace(operand, type=kind, declared="json" if operand.declared == "json" else "jsonb")
+        return replace(operand, type=kind, declared=operand.declared if kind == "VARCHAR" else "")
+
+    def _words(self, node: Node) -> tuple[str, ...]:
+        return tuple(self._expressions.words[node.first : node.last])
+
+    def _key(self, node: Node) -> str:
+        """What is the same for operands of one type: the query block, and the text without its literals."""
+        while node.operator == "()":
+            node = node.operands[0]
+        shape = (
+            self._numbers.get(index) or self._expressions.shape[index]
+            for index in range(node.first, node.last)
+        )
+        return " ".join((str(self._expressions.blocks[node.first]), *shape))

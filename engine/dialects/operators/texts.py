@@ -1,0 +1,160 @@
+"""PostgreSQL's operators for text, `char(n)` and `bytea`, and the text that it makes of other values."""
+
+from __future__ import annotations
+
+import re
+
+from . import json_operators
+from .calls import UNKNOWN, Call, Family, Operand, bind, string, substituted
+
+_TEXT = re.compile(r"(?:PG_CATALOG \. )?(?:TEXT|VARCHAR|CHARACTER VARYING)")
+_BRACKET = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]"
+_REGEX_STEPS = (
+    (r"\\[\\B]", r"\\x5c"),  # From here on, every backslash begins an escape.
+    (r"\\b", r"\\x08"),
+    (r"\\Z", r"\\z"),
+    (rf"({_BRACKET})|(\\[wW])", "\\1\x01\\2\x02"),  # \w gets brackets unless it is inside some.
+    ("\x01\x02", ""),
+    ("\x01", "["),
+    ("\x02", "]"),
+    (r"\\w", "[:alnum:]_"),
+    (r"\\W", r"\\pM\\p{Nl}\\p{No}\\p{Pd}\\p{Ps}\\p{Pe}\\p{Pi}\\p{Pf}\\p{Po}\\pS\\pZ\\pC"),
+    (r"\[:alnum:\]", r"\\pL\\p{Nd}"),
+    (r"\[:alpha:\]", r"\\pL"),
+    (r"\[:upper:\]", r"\\p{Lu}"),
+    (r"\[:lower:\]", r"\\p{Ll}"),
+)
+"""Substitutions that make a regular expression of PostgreSQL mean the same to RE2, whose classes are ASCII only."""
+_ANY_CHARACTER = re.compile(rf"(?:{_BRACKET}|\\.|[^.\\\[])*+[.]", re.DOTALL)
+_WORD = re.compile(r"[^-\d\[{].*", re.DOTALL)
+"""A text that is not that of a JSON number, array or object."""
+
+
+def as_text(call: Call, operand: Operand) -> Operand:
+    """The text that PostgreSQL makes of a value."""
+    text = f"CAST({operand.sql} AS VARCHAR)"
+    match operand.family:
+        case Family.JSON:
+            text = json_operators.json_as_text(call, operand)
+        case Family.CHAR:
+            text = f"rtrim({operand.sql}, ' ')"
+        case Family.BYTEA:
+            text = f"({string(chr(92) + 'x')} || lower(hex({operand.sql})))"
+        case Family.FLOAT:
+            text = _float_text(text)
+        case Family.ARRAY if not call.is_stored:
+            text = _array_text(call, operand)
+        case Family.DATETIME if operand.type == "INTERVAL":
+            text = _interval_text(text)
+        case _ if operand.type == UNKNOWN and operand.is_simple:
+            text = f"if(typeof({operand.sql}) IN ('DOUBLE', 'FLOAT'), {_float_text(text)}, {text})"
+        case _:
+            return operand
+    return Operand(text, "VARCHAR")
+
+
+def _float_text(text: str) -> str:
+    return f"replace(replace({substituted(text, '[.]0$', '')}, 'inf', 'Infinity'), 'nan', 'NaN')"
+
+
+def _interval_text(text: str) -> str:
+    """Months are `mons`, -1 takes the plural, and a positive part after a negative one has a sign."""
+    text = substituted(f"replace({text}, 'month', 'mon')", "(-1 [a-z]+)", r"\1s")
+    return substituted(text, "(-[0-9]+ [a-z]+ )([0-9])", r"\1+\2")
+
+
+def _array_text(call: Call, array: Operand) -> str:
+    element = Operand("__element", re.sub(r"\[\d*\]$", "", array.type or ""), is_simple=True)
+    text = as_text(call, element).sql
+    if element.type == "BOOLEAN":
+        text = "left(CAST(__element AS VARCHAR), 1)"
+    if element.family is not Family.ARRAY:
+        needs_quotes = string(r'(?i)^null$|^$|[{},"\\\s]')
+        escaped = substituted("__text", r'["\\]', r"\\\0")
+        quoted = f"""if(regexp_matches(__text, {needs_quotes}), '"' || {escaped} || '"', __text)"""
+        text = bind(f"CAST({text} AS VARCHAR)", "__text", quoted)
+    elements = f"list_transform({array.sql}, lambda __element: coalesce({text}, 'NULL'))"
+    return f"({string('{')} || array_to_string({elements}, ',') || '}}')"
+
+
+def is_cast_to_text(detail: str) -> bool:
+    """Whether the type of a cast is `text`, or `varchar` without a length."""
+    return _TEXT.fullmatch(detail) is not None
+
+
+def cast(call: Call) -> Operand | None:
+    """A cast to text."""
+    text = as_text(call, call.operands[0])
+    return None if text is call.operands[0] else text
+
+
+def concatenate(call: Call) -> Operand | str:
+    """`||` of texts, or of bytes."""
+    if all(one.family is Family.BYTEA or one.is_untyped for one in call.operands):
+        is_bytes = any(one.family is Family.BYTEA for one in call.operands)
+        operands = [one.cast("bytea") if is_bytes and one.is_untyped else one for one in call.operands]
+        return Operand(call.with_operands(operands), "BLOB" if is_bytes else "VARCHAR")
+    if any(one.type == UNKNOWN for one in call.operands):
+        return call.with_operands(call.operands)
+    return Operand(call.with_operands([as_text(call, one) for one in call.operands]), "VARCHAR")
+
+
+def compare_padded(call: Call) -> str:
+    """Trailing blanks of a `char(n)` do not count."""
+    column = next(one for one in call.operands if one.family is Family.CHAR)
+    is_full = all(
+        one.literal is None or len(one.literal.rstrip(" ")) >= _length(column) for one in call.operands
+    )
+    if column.is_key and call.operator in ("=", "IN") and is_full:
+        return call.with_operands(call.operands)  # A trimmed key could be neither routed nor looked up.
+    trimmed = [
+        one.written(f"rtrim({one.sql}, ' ')") if one.family is Family.CHAR or one.is_untyped else one
+        for one in call.operands
+    ]
+    return call.with_operands(trimmed)
+
+
+def _length(operand: Operand) -> int:
+    return int(re.sub(r"\D", "", operand.declared) or 0)
+
+
+def compare_extracted(call: Call) -> str:
+    """Equality of a text out of a JSON document and of literals that no other spelling of a value could match."""
+    others = [one for one in call.operands if one.extraction is None]
+    if others and all(_WORD.fullmatch(one.literal or "") for one in others):
+        return call.with_operands([json_operators.unspelled(one) for one in call.operands])
+    return call.with_operands(call.operands)
+
+
+def match(call: Call) -> str:
+    """LIKE, `~` and their variants. A `char(n)` is matched with its padding."""
+    text, pattern = call.operands
+    if text.family is Family.CHAR and _length(text):
+        text = text.written(f"rpad({text.sql}, {_length(text)}, ' ')")
+    return call.with_operands((text, _regex(pattern) if call.operator.strip("!*") == "~" else pattern))
+
+
+def _regex(pattern: Operand) -> Operand:
+    """In PostgreSQL `.` also matches a line break."""
+    if pattern.literal is None:
+        text = pattern.cast("VARCHAR").sql if pattern.is_untyped else pattern.sql
+        for old, new in _REGEX_STEPS:
+            text = substituted(text, old, new)
+        return pattern.written(f"('(?s)' || {text})")
+    text = pattern.literal
+    for old, new in _REGEX_STEPS:
+        text = re.sub(old, new, text)
+    text = f"(?s){text}" if _ANY_CHARACTER.match(text) else text
+    return pattern if text == pattern.literal else pattern.written(string(text))
+
+
+def length(call: Call) -> str | None:
+    """`length` of `bytea` and of `char(n)`."""
+    if len(call.operands) != 1:
+        return None
+    (value,) = call.operands
+    return (
+        f"octet_length({value.sql})"
+        if value.family is Family.BYTEA
+        else f"length({as_text(call, value).sql})"
+    )
