@@ -88,15 +88,6 @@ _ACTION = """CASE WHEN c.constraint_type <> 'FOREIGN KEY' THEN ' ' WHEN {0} = 'R
 _KEYS = f"FROM {S}.source_constraints WHERE constraint_type IN ('PRIMARY KEY', 'UNIQUE')"
 _INDEX_OF_KEY = f"oid + {_KEY_INDEXES - _CONSTRAINTS}"
 
-_DEFAULT = r"""
-    CASE WHEN starts_with(column_default, 'nextval(')
-        THEN regexp_replace(regexp_replace(column_default, '"([a-z_][a-z0-9_]*)"', '\1', 'g'),
-            '^nextval\(''([^'']*)''\)$', 'nextval(''\1''::regclass)')
-        WHEN column_default = 'list_value()' THEN '''{}'''
-        ELSE coalesce(column_default, generation_expression) END
-"""
-"""The text of a default: one that draws from a sequence, and an empty array, look as in PostgreSQL: clients compare."""
-
 
 def _class(query: str) -> str:
     """A query for pg_class with what all its rows have: their owners, and who else was granted what."""
@@ -159,18 +150,19 @@ DEFINITIONS: Contents = {
             i.is_primary, NULL::UINTEGER AS constraint_oid, i.parts AS columns, i.comment,
             list_transform(i.parts, lambda part: coalesce((
                 list_filter(t.columns, lambda c: lower(c.name) = lower(part)))[1].number, 0)) AS keys,
-            (SELECT any_value(p.predicate) FROM {S}.source_partial AS p
-             WHERE p.schema_name = lower(i.schema_name) AND p.index_name = lower(i.index_name)) AS predicate
+            coalesce((SELECT any_value(p.predicate) FROM {S}.source_partial AS p
+                WHERE p.schema_name = lower(i.schema_name) AND p.index_name = lower(i.index_name)), i.condition)
+                AS predicate, i.orders
         FROM {S}.source_index_parts AS i JOIN (
             SELECT table_oid, list(struct_pack(name := column_name, number := column_index)) AS columns
             FROM {S}.source_columns GROUP BY ALL) AS t USING (table_oid)
         UNION ALL
         SELECT {_INDEX_OF_KEY}, constraint_name, table_oid, table_name, schema_name, schema_oid, true,
-            constraint_type = 'PRIMARY KEY', oid, constraint_column_names, NULL, keys, NULL {_KEYS}
+            constraint_type = 'PRIMARY KEY', oid, constraint_column_names, NULL, keys, NULL, [] {_KEYS}
     """,
     "source_index_columns": f"""
         SELECT index_oid, table_oid, unnest(keys) AS key, unnest(columns) AS name,
-            unnest(range(1, len(keys) + 1)) AS number
+            unnest(range(1, len(keys) + 1)) AS number, unnest(orders) AS ordering
         FROM {S}.source_index_keys
     """,
     "pg_class": _CLASSES,
@@ -198,8 +190,9 @@ DEFINITIONS: Contents = {
     ),
     "pg_attrdef": f"""
         SELECT row_number() OVER (ORDER BY table_oid, column_index) AS oid, table_oid AS adrelid,
-            column_index AS adnum, {_DEFAULT} AS adbin, 2604 AS tableoid
-        FROM {S}.source_columns WHERE (column_default IS NOT NULL AND identity = '') OR is_generated
+            column_index AS adnum, coalesce(d.shown, column_default, generation_expression) AS adbin, 2604 AS tableoid
+        FROM {S}.source_columns LEFT JOIN {S}.source_defaults AS d USING (table_oid, column_index)
+        WHERE (column_default IS NOT NULL AND identity = '') OR is_generated
     """,
     "pg_type": (
         f"SELECT *, {_TYPE} FROM {S}.system_types",
@@ -234,7 +227,8 @@ DEFINITIONS: Contents = {
         SELECT index_oid AS indexrelid, table_oid AS indrelid, len(keys) AS indnatts, len(keys) AS indnkeyatts,
             is_unique AS indisunique, is_primary AS indisprimary, true AS indimmediate, true AS indisvalid,
             true AS indisready, true AS indislive, keys AS indkey, list_transform(keys, lambda k: 0) AS indcollation,
-            list_transform(keys, lambda k: 10000) AS indclass, list_transform(keys, lambda k: 0) AS indoption,
+            list_transform(keys, lambda k: 10000) AS indclass, list_transform(keys, lambda k, i: CASE orders[i]
+                WHEN 'DESC' THEN 3 WHEN 'NULLS FIRST' THEN 2 WHEN 'DESC NULLS LAST' THEN 1 ELSE 0 END) AS indoption,
             CASE WHEN list_contains(keys, 0)
                 THEN array_to_string(list_transform(
                     list_filter(list_zip(columns, keys), lambda p: p[2] = 0), lambda p: p[1]), ', ') END AS indexprs,
@@ -304,9 +298,17 @@ TYPES_USED = f"""
     SELECT DISTINCT told FROM {S}.source_columns
 """
 ENUMS = f"SELECT type_oid, labels FROM {S}.source_enums ORDER BY type_oid DESC"
+DEFAULTS = f"""
+    SELECT c.table_oid, c.column_index, c.column_default, coalesce(n.shown, e.type_name, a.type_name || '[]', 'text')
+    FROM {S}.source_columns AS c JOIN {S}.source_types AS t ON t.told = c.told
+    LEFT JOIN {S}.system_type_names AS n ON n.oid = t.oid LEFT JOIN {S}.source_enums AS e ON e.type_oid = t.oid
+    LEFT JOIN {S}.source_enums AS a ON {ENUM_ARRAYS} + a.type_oid = t.oid
+    WHERE c.column_default IS NOT NULL AND NOT c.is_generated
+"""
+"""The defaults of columns, each with the name of its type."""
 INDEXES = f"""
     SELECT index_oid, index_name, table_oid, table_name, schema_name, schema_oid, is_unique, is_primary, comment,
-        expressions
+        expressions, sql
     FROM {S}.source_indexes
 """
 

@@ -119,6 +119,7 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway) -> None:
     _fill(connection, contents.SOURCES)
     used, enums = (duck.rows(connection, query) for query in (contents.TYPES_USED, contents.ENUMS))
     _put(connection, "source_types", static.types_of(used, enums))
+    _put(connection, "source_defaults", static.defaults(duck.rows(connection, contents.DEFAULTS)))
     _put(connection, "source_index_parts", static.index_parts(duck.rows(connection, contents.INDEXES)))
     _put(connection, "source_bytes", _bytes(connection, gateway))
     for name, rows in roles.tables(gateway.catalog.access).items():

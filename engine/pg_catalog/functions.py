@@ -57,7 +57,8 @@ _RELATION = (
 _BYTES = f"coalesce((SELECT min(duckraft_bytes) FROM {S}.look_relations WHERE {_IS_RELATION}), 0)"
 _TYPE = (
     f"(SELECT min(duckraft_type) FROM {S}.look_type_spellings WHERE CAST(duckraft_type AS VARCHAR) ="
-    f" CAST(the_name AS VARCHAR) OR duckraft_spelling = replace({_PLAIN}, 'pg_catalog.', ''))"
+    f" CAST(the_name AS VARCHAR)"
+    f" OR duckraft_spelling = regexp_replace({_PLAIN}, 'pg_catalog[.]| *[(][0-9, ]*[)]', '', 'g'))"
 )
 _NAMESPACE = (
     f"(SELECT min(duckraft_oid) FROM {S}.look_namespaces WHERE CAST(duckraft_oid AS VARCHAR) ="
@@ -144,6 +145,16 @@ def _formatted(count: int) -> tuple[str, str]:
         )
     return ", ".join(["the_text", *(f"value_{number}" for number in range(1, count + 1))]), text
 
+
+_SETTING = (
+    "CASE WHEN contains(the_name, '.') THEN error('the name of a custom setting must be a constant here')"
+    f" ELSE {_looked_up('value', 'settings', 'duckraft_setting = lower(the_name)')} END"
+)
+
+PURE_MACROS = frozenset(
+    {"array_lower", "array_ndims", "array_remove", "array_upper", "quote_literal", "quote_nullable"}
+)
+"""Those whose value depends on their arguments alone."""
 
 MACROS: dict[str, Macro] = {
     "version": (("", f"'PostgreSQL 15.0 (' || (SELECT duckraft_version FROM {S}.look_versions) || ')'"),),
@@ -349,13 +360,9 @@ MACROS: dict[str, Macro] = {
     "array_remove": (("a, b", "list_filter(a, lambda x: x IS DISTINCT FROM b)"),),
     "array_ndims": (("a", "CASE WHEN len(a) > 0 THEN 1 END"),),
     "vector_subscripts": (("a, b", "unnest(range(0, len(a)))"),),
-    "set_config": (("a, b, c", "CAST(b AS VARCHAR)"),),
     "txid_current": (("", "CAST(epoch_us(now()) AS BIGINT)"),),
     "pg_current_xact_id": (("", "CAST(epoch_us(now()) AS BIGINT)"),),
-    "setting": (
-        ("the_name", _looked_up("value", "settings", "duckraft_setting = lower(the_name)")),
-        ("the_name, missing", _looked_up("value", "settings", "duckraft_setting = lower(the_name)")),
-    ),
+    "setting": (("the_name", _SETTING), ("the_name, missing", _SETTING)),
 }
 """By name."""
 

@@ -94,7 +94,8 @@ LOOKUPS: Contents = {
             || {quoted("i.index_name")} || ' ON ' || {quoted("n.nspname")} || '.' || {quoted("i.table_name")}
             || ' USING btree (' || p.parts || ')' || coalesce(' WHERE ' || i.predicate, '')
         FROM {S}.source_index_keys AS i JOIN {S}.pg_namespace AS n ON n.oid = i.schema_oid JOIN (
-            SELECT k.index_oid, string_agg({_PART}, ', ' ORDER BY k.number) AS parts
+            SELECT k.index_oid, string_agg({_PART} || rtrim(' ' || coalesce(k.ordering, '')), ', ' ORDER BY k.number)
+                AS parts
             FROM {S}.source_index_columns AS k GROUP BY ALL) AS p USING (index_oid)
         UNION ALL
         SELECT k.index_oid, k.number, {_PART} FROM {S}.source_index_columns AS k

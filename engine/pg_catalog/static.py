@@ -8,10 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from ..sql.index_options import IndexOptions
 from ..sql.lexer import Kind, significant
+from ..sql.reader import Reader
 from ..types import Row, quote_string
 from ..version import __version__
 from .contents import ENUM_ARRAYS, HOME, INFORMATION_NAMESPACE, OWNER, SYSTEM_NAMESPACE, Contents
+from .defaults import shown_default
 from .layout import SCHEMA as S
 from .layout import BuiltinType, builtin_types, relations
 from .types import array_of, told_type
@@ -151,9 +154,24 @@ def index_parts(indexes: Iterable[Row]) -> Columns:
     """Indexes with the columns and expressions that DuckDB lists in one text."""
     return columns(
         "index_oid:UINTEGER index_name:VARCHAR table_oid:UINTEGER table_name:VARCHAR schema_name:VARCHAR"
-        " schema_oid:UINTEGER is_unique:BOOLEAN is_primary:BOOLEAN comment:VARCHAR parts:VARCHAR[]",
-        [(*row[:-1], parts(str(row[-1]))) for row in indexes],
+        " schema_oid:UINTEGER is_unique:BOOLEAN is_primary:BOOLEAN comment:VARCHAR parts:VARCHAR[]"
+        " orders:VARCHAR[] condition:VARCHAR",
+        [(*row[:-2], parts(str(row[-2])), *_declared(str(row[-1] or ""))) for row in indexes],
     )
+
+
+def _declared(definition: str) -> tuple[list[str], str | None]:
+    options = IndexOptions.of(definition)
+    reader = Reader(options.condition)
+    is_enclosed = reader.symbol(0) == "(" and reader.closing(0) == reader.end - 1
+    condition = options.condition if is_enclosed else f"({options.condition})"
+    return list(options.orders), condition if options.condition else None
+
+
+def defaults(found: Iterable[Row]) -> Columns:
+    """The defaults of columns as PostgreSQL shows them. found: rows of `contents.DEFAULTS`."""
+    rows = [(table, column, shown_default(default, kind)) for table, column, default, kind in found]
+    return columns("table_oid:BIGINT column_index:INTEGER shown:VARCHAR", rows)
 
 
 def parts(listed: str) -> list[str]:

@@ -217,7 +217,7 @@ def _column_start(reader: Reader, end: int) -> int:
 
 
 def _is_condition(reader: Reader, first: int, last: int) -> bool:
-    """Whether a comparison that begins with a name is a condition of WHERE or ON, for which NULL is as good as false."""
+    """Whether a comparison of a column is a condition of WHERE or ON, for which NULL is as good as false."""
     after = reader.word(last) or reader.symbol(last)
     if reader.lexemes[first].kind not in (Kind.WORD, Kind.QUOTED) or after not in _AFTER_CONDITION:
         return False

@@ -149,7 +149,7 @@ class WrittenType:
 def written_types(sql: str) -> list[tuple[str, WrittenType | None]]:
     """(column, type) of each column to which a CREATE TABLE or an ALTER TABLE gives a type; None for an unknown one."""
     lexemes = significant(sql)
-    return [(column, type_at(lexemes, index)) for column, index in _columns(lexemes)]
+    return [(column, type_at(lexemes, index)) for column, index in typed_columns(lexemes)]
 
 
 def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
@@ -245,7 +245,7 @@ def column_types(sql: str) -> list[tuple[str, str]]:
 
 def _type_spans(sql: str) -> Iterator[tuple[str, int, int]]:
     reader = Reader(sql)
-    for column, index in _columns(reader.lexemes):
+    for column, index in typed_columns(reader.lexemes):
         ends = (at for at in range(index, reader.end) if _ends_type(reader, at, reader.depths[index]))
         yield column, reader.lexemes[index].start, reader.lexemes[next(ends, reader.end) - 1].end
 
@@ -256,7 +256,7 @@ def _ends_type(reader: Reader, index: int, depth: int) -> bool:
     return at < depth or (at == depth and (reader.word(index) in _BEHIND_TYPE or reader.symbol(index) == ","))
 
 
-def _columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
+def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
     """The name of each column that is given a type, and the index at which that begins."""
     words = [lexeme.upper for lexeme in lexemes]
     if "TABLE" not in words[:5]:

@@ -160,7 +160,7 @@ def without_row_locks(text: str) -> str:
 
 
 def locking_subquery(reader: Reader) -> tuple[int, int] | None:
-    """The indexes of the parentheses around the first subquery that ends in a locking clause. Raises ProgrammingError."""
+    """The parentheses around the first subquery that has a locking clause, by index. Raises ProgrammingError."""
     for start, *_ in _clauses(reader):
         if reader.depths[start] > 0:
             opening = _opening(reader, start)

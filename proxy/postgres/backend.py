@@ -413,7 +413,13 @@ class Backend:
             self._complete(f"COPY {copy.count}")
             return
         self._state.uses_tables = True
-        copy.begin()
+        try:
+            copy.begin()
+        except Error:
+            # Unless psql is asked for the rows, it takes those of a script for SQL, and loses what follows them.
+            if self._state.settings.get("application_name") == "psql":
+                self._link.send(writer.copy_in_response(copy.format, 0))
+            raise
         self._link.send(writer.copy_in_response(copy.format, len(copy.columns)))
         self._link.copy_in()
         try:

@@ -1,8 +1,8 @@
 """What a column takes whose type PostgreSQL's clients declared, where DuckDB's would keep less and say nothing.
 
-A NUMERIC without a precision has ten decimals here: a value with more is refused, not rounded. A VARCHAR(50) refuses
-longer texts. What a statement writes down, and what comes as a parameter or by COPY, is checked here; of what it
-computes, `guarded` has DuckDB do so.
+A NUMERIC without a precision has ten decimals here: a value with more is refused, unless `round_numeric` is on.
+A VARCHAR(50) refuses longer texts. What a statement writes down, and what comes as a parameter or by COPY, is checked
+here; of what it computes, `guarded` has DuckDB do so.
 Promises: a refusal names the column, as 22003 or 22001. Quotients and other floating-point numbers that a statement
 computes are rounded to ten decimals, as long as they keep six digits.
 Leaves to others: finding what is written to which column (`written.py`).
@@ -92,7 +92,8 @@ class Bound:
             f'value {shown} is out of range for column "{self.column}": a numeric without a precision has'
             f" {DIGITS - DECIMALS} digits before the point and {DECIMALS} behind it",
             sqlstate="22003",
-            hint="Round the value, or declare the column with digits and decimals, such as numeric(38, 20).",
+            hint=f"SET round_numeric = on rounds such values to {DECIMALS} decimals. Or declare the column with digits"
+            " and decimals, such as numeric(38, 20).",
         )
 
     def _failing(self, text: str, kind: str) -> str:
@@ -101,12 +102,12 @@ class Bound:
         return f"CAST({quote_string(f'column {self.column} does not fit {told}: ')} || {text} AS {kind})"
 
 
-def bound_of(column: Column) -> Bound | None:
-    """What a column of a table takes; None if DuckDB says itself what it does not."""
+def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
+    """What a column of a table takes; None if DuckDB says itself what it does not. rounds: a numeric may round."""
     declared = column.declared.removesuffix("[]")
     is_array = declared != column.declared
     if declared == "numeric":
-        return Bound(column.name, is_array=is_array)
+        return None if rounds else Bound(column.name, is_array=is_array)
     found = _LENGTH.fullmatch(declared)
     return None if found is None else Bound(column.name, found[1], int(found[2]), is_array)
 

@@ -40,6 +40,7 @@ from .state import ClientState
 from .statements.copying import CopyIn, CopyOut
 from .statements.finding import find
 from .statements.statement import Statement
+from .statements.substitute_types import with_substitute_types
 from .values import decode
 from .written import KnownTexts, Written
 
@@ -82,14 +83,8 @@ OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKin
 """Kinds of statements that no transaction contains, and that give no rows."""
 _TEMPORARY = re.compile(r"\s*create\s+(local\b|global\b)?\s*temp(?:orary)?\s", re.IGNORECASE)
 _PRESERVING = re.compile(r"\son\s+commit\s+preserve\s+rows[\s;]*\Z", re.IGNORECASE)
-_INDEX = re.compile(r"\s*(?:create\s+(?:unique\s+)?|drop\s+)index\s", re.IGNORECASE)
-_KIND_OF_INDEX = re.compile(
-    r"""(?<=index\s)concurrently(?=\s)
-    | (?<=\s)using\s+btree(?=\s*\()
-    | (?<=[\w")]\s)\w+_ops\b(?=\s*[,)]|\s+(?:asc|desc|nulls)\b)""",
-    re.IGNORECASE | re.VERBOSE,
-)
-"""What PostgreSQL calls the only kind that we have and a way to make it, and how the values of a column compare."""
+_TABLE = re.compile(r"(?:\s|--[^\n]*\n)*+(?:create|alter)\s[^(]*\btable\b", re.IGNORECASE)
+_CONCURRENTLY = re.compile(r"(\s*drop\s+index\s+)concurrently(?=\s)", re.IGNORECASE)
 _SEQUENCE = re.compile(r"\s*create\s+sequence\s", re.IGNORECASE)
 _OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
 _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGNORECASE)
@@ -109,7 +104,8 @@ class Prepared:
     client speaks another dialect. types: OIDs of its parameters, 0 for one that is not known yet.
     own: one of PostgreSQL's that the engine lacks. is_literal: it gives the same row each time. is_catalog: it is about
     PostgreSQL's catalog. has_run: what it reads of that must be filled anew. shapes: of its rows, by the formats that
-    were asked for. runs: how often it was run, while that matters. lookup: what it looks up, if it is known to do so.
+    were asked for and the style of intervals.
+    runs: how often it was run, while that matters. lookup: what it looks up, if it is known to do so.
     written: what it writes into columns that take less than DuckDB would say. may_repeat: False once it is known that
     its runs cannot be put together (`repeated_inserts.py`).
     """
@@ -123,7 +119,7 @@ class Prepared:
     is_literal: bool = False
     is_catalog: bool = False
     has_run: bool = False
-    shapes: dict[tuple[int, ...], Shape] = field(default_factory=dict)
+    shapes: dict[tuple[tuple[int, ...], bool], Shape] = field(default_factory=dict)
     runs: int = 0
     lookup: Lookup | None = None
     translation: Translation | None = None
@@ -188,9 +184,11 @@ class Preparer:
             # What other rows of literals can change is looked at in the whole text, and nothing else.
             one = self._prepare(short, declared)
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
-            if is_as_written and self._texts.written(self._state.session, sql, one.kind) is None:
+            if is_as_written and self._texts.written(self._state, sql, one.kind) is None:
                 return replace(one, sql=sql, text=sql)
         sql = _without_defaults(sql)
+        if _TABLE.match(sql):
+            sql = with_substitute_types(self._state, sql)
         own = find(self._state, sql)
         if own is not None:
             query = getattr(own, "query", "")
@@ -209,7 +207,7 @@ class Preparer:
             {str(number): value for number, value in enumerate(values, 1)},
         )
         is_catalog = text is not sql and is_about_catalog(text)
-        bounded = self._texts.written(self._state.session, text, kind)
+        bounded = self._texts.written(self._state, text, kind)
         if bounded is not None:
             text = bounded.text
         translation = self._state.session.translation(text)
@@ -305,13 +303,11 @@ class Preparer:
 
 
 def _without_defaults(sql: str) -> str:
-    """A definition without words that change nothing, such as LOCAL of a temporary table and `btree` of an index."""
-    if _INDEX.match(sql):
-        return _KIND_OF_INDEX.sub(lambda found: " " * len(found[0]), sql)
+    """A definition without words that change nothing, such as LOCAL of a temporary table."""
     if _SEQUENCE.match(sql):
         return _OF_SEQUENCE.sub(lambda found: " " * len(found[0]), sql)
-    if found := _ONLY.match(sql):
-        return found[1] + "    " + sql[found.end() :]
+    if found := _ONLY.match(sql) or _CONCURRENTLY.match(sql):
+        return found[1].ljust(found.end()) + sql[found.end() :]
     found = _TEMPORARY.match(sql)
     if found is None:
         return sql

@@ -55,13 +55,14 @@ def shape_of(
 ) -> Shape:
     """That of a statement's rows. keeps: whether it is the same the next time."""
     # Another cursor may have the name that a FETCH gives.
-    known = prepared.shapes.get(formats) if keeps and prepared.own is None else None
+    key = (formats, state.has_iso_intervals)
+    known = prepared.shapes.get(key) if keeps and prepared.own is None else None
     if known is None:
         own = prepared.own
         text = prepared.text if own is None else own.source if isinstance(own, Statement) else ""
         known = shape_of_text(state, "" if prepared.is_literal else text, columns, formats, prepared.query)
         if keeps and prepared.own is None:
-            prepared.shapes[formats] = known
+            prepared.shapes[key] = known
     return known
 
 
@@ -75,4 +76,6 @@ def shape_of_text(
     told = told_columns(columns, found, query)
     if len(found) != len(columns):
         found = ()
-    return Shape(writer.row_description(fields(told, formats, found)), RowEncoder(told, formats))
+    return Shape(
+        writer.row_description(fields(told, formats, found)), RowEncoder(state.styled(told), formats)
+    )

@@ -5,8 +5,9 @@ Leaves to others: reading and sending messages (`backend.py`), what statements d
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.dialects.additions import is_about_catalog, translated
@@ -17,11 +18,13 @@ from duckraft.engine.sql.isolation import Isolation
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.sql.transaction import Release, RollbackTo, Savepoint, parse_transaction
 from duckraft.engine.transactions.transaction import State
-from duckraft.engine.types import Parameters, quote_identifier
+from duckraft.engine.types import Column, Parameters, quote_identifier
 
 from .statements.cursors import Cursors
+from .statements.known_settings import ROUND_NUMERIC
 from .statements.session_settings import Saved, SessionSettings
 from .values import wants_arrow
+from .values.rows import ISO_INTERVAL
 
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
@@ -69,6 +72,24 @@ class ClientState:
             self.settings.tell_session(self._session)
             self._session.context.wants_exact = wants_arrow
         return self._session
+
+    @property
+    def rounds_numeric(self) -> bool:
+        """Whether a `numeric` without a precision rounds a value that has too many decimals."""
+        return self.settings.get(ROUND_NUMERIC) == "on"
+
+    @property
+    def has_iso_intervals(self) -> bool:
+        """Whether the client wants intervals as ISO 8601 writes them."""
+        return self.settings.get("intervalstyle") == "iso_8601"
+
+    def styled(self, columns: Sequence[Column]) -> Sequence[Column]:
+        """The columns of a result for their encoders, with the client's style of intervals."""
+        if not self.has_iso_intervals:
+            return columns
+        return [
+            replace(one, declared=ISO_INTERVAL) if one.type.startswith("INTERVAL") else one for one in columns
+        ]
 
     def tell(self, notice: Notice) -> None:
         """Have the client know something, beside the answer to its statement."""

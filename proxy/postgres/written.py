@@ -14,7 +14,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import field
 from decimal import Decimal
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.dialects.edits import Edit, edited
@@ -33,6 +33,9 @@ from duckraft.engine.storage import duck
 from duckraft.engine.types import Column, quote_identifier
 
 from .bounds import Bound, bound_of, named
+
+if TYPE_CHECKING:
+    from .state import ClientState
 
 _REMEMBERED_TEXTS, _LONG = 256, 16_384
 _WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE})
@@ -82,33 +85,38 @@ class KnownTexts:
     """What was found in the texts of one client, which prepares the same ones again and again."""
 
     def __init__(self) -> None:
-        self._version = -1
+        self._version = (-1, False)
         self._found: dict[str, Written] = {}
 
-    def written(self, session: Session, sql: str, kind: StatementKind) -> Written | None:
-        """As the function of this name, which is asked again when definitions have changed."""
-        version = session.context.gateway.catalog.version
+    def written(self, state: ClientState, sql: str, kind: StatementKind) -> Written | None:
+        """As the function of this name, which is asked again when definitions or `round_numeric` have changed."""
+        if kind not in _WRITES:
+            return None
+        session, rounds = state.session, state.rounds_numeric
+        version = (session.context.gateway.catalog.version, rounds)
         if self._version != version or len(self._found) >= _REMEMBERED_TEXTS:
             self._version, self._found = version, {}
         if sql in self._found:
             return self._found[sql]
-        found = written(session, sql, kind)
+        found = written(session, sql, kind, rounds=rounds)
         if found is not None and len(sql) < _LONG:
             self._found[sql] = found
         return found
 
 
-def written(session: Session, sql: str, kind: StatementKind) -> Written | None:
+def written(session: Session, sql: str, kind: StatementKind, *, rounds: bool) -> Written | None:
     """What a statement writes into such columns; None if that is nothing that must be looked at.
 
-    Raises DataError for a literal that would lose something.
+    rounds: as in `bound_of`. Raises DataError for a literal that would lose something.
     """
-    if kind not in _WRITES:
-        return None
     target = _target(session, sql)
     if target is None:
         return None
-    bounds = {folded(one.name): bound for one in target.columns if one.declared and (bound := bound_of(one))}
+    bounds = {
+        folded(one.name): bound
+        for one in target.columns
+        if one.declared and (bound := bound_of(one, rounds=rounds))
+    }
     if bounds and kind is StatementKind.UPDATE:  # It has to name the columns that it changes.
         text = folded(sql)
         bounds = {name: bound for name, bound in bounds.items() if name in text or '"' in name}

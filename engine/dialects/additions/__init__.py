@@ -18,6 +18,7 @@ from ...running.context import Context
 from ...sql.declared_types import with_types_in_full
 from ...storage import duck
 from ..operators.rewriter import with_operators
+from .missing_types import STORED_AS_TEXT
 from .moments import ZONED
 from .words import WORDS
 
@@ -29,6 +30,7 @@ _CONCERNED = re.compile(
     r"|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
     r"|jsonb?_(?:build_\w+|(?:object_)?agg|typeof|object_keys|array_(?:length|elements\w*)))\b"
     r"|\bsubstring\s*\(.*'"
+    rf"|(?:::|\.|\bas)\s*(?:{'|'.join(sorted(STORED_AS_TEXT))})\b"
     rf"|\b(?:{'|'.join(WORDS)})\s*[.]"
     r"|(?:::|\bas)\s*(?:numeric|dec|decimal|float)\b|\bcollate\s+\"default"
     r"|\}'\)*\s*::[^'$;]*\[|\b(?:any|all)\s*\(\s*e?'\{|\bdefault\s+'\{|\bunnest\s*\(.*,|\bduckraft\"?\s*\.[^.,;()]+\.",
@@ -182,6 +184,9 @@ def _rewritten(context: Context, sql: str) -> str:
             partial(_time_zone, context),
             database,
             context.search_path,
+            lambda name: any(
+                one.kind == "TYPE" and one.name.lower() == name for one in gateway.catalog.definitions
+            ),
         ),
     )
     if found is not sql and is_about_catalog(found):

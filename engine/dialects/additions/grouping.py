@@ -59,6 +59,7 @@ def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
     start = next((at for at in own if reader.word(at) == "FROM" and reader.word(at - 1) != "DISTINCT"), None)
     if reader.word(select) != "SELECT" or start is None or start > group:
         return
+    own = _with_joins(reader, own, start, group)
     words = {reader.word(at) for at in own if at > start}
     if words & _UNCERTAIN:
         return
@@ -76,6 +77,33 @@ def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
                 place = reader.lexemes[end - 1].end
                 text = f", {quote_identifier(source.called)}.{quote_identifier(column.name)}"
                 yield Edit(place, place, text, closes=True)
+
+
+def _with_joins(reader: Reader, own: list[int], start: int, end: int) -> list[int]:
+    """These indexes, and those inside of parenthesized joins between `start` and `end`, as pg_dump writes them."""
+    found = list(own)
+    for at in found:
+        closing = reader.closing(at) if start < at < end and reader.symbol(at) == "(" else None
+        is_join = _begins_source(reader, at - 1) and reader.word(at + 1) not in (
+            "SELECT",
+            "WITH",
+            "VALUES",
+            "FROM",
+        )
+        if closing is not None and is_join and alias_behind(reader.lexemes, closing) is None:
+            found += [
+                inner for inner in range(at + 1, closing) if reader.depths[inner] == reader.depths[at] + 1
+            ]
+    return sorted(found)
+
+
+def _begins_source(reader: Reader, at: int) -> bool:
+    """Whether an item of FROM follows, perhaps inside of parentheses."""
+    while reader.symbol(at) == "(":
+        at -= 1
+    return (reader.word(at) in ("FROM", "JOIN") and reader.word(at - 1) != "DISTINCT") or reader.symbol(
+        at
+    ) == ","
 
 
 def _level(reader: Reader, indexes: range, ends: frozenset[str]) -> list[int]:
@@ -122,8 +150,8 @@ def _sources(reader: Reader, own: list[int], lookup: Lookup) -> Iterator[_Source
     """The tables of a FROM. own: the indexes from it to the GROUP BY that are in no further parenthesis."""
     lexemes = reader.lexemes
     for at in own:
-        begins = reader.word(at) in ("FROM", "JOIN") or reader.symbol(at) == ","
-        found = name_at(lexemes, at + 1) if begins and reader.word(at - 1) != "DISTINCT" else None
+        is_inside = reader.symbol(at) != "(" or at + 1 in own
+        found = name_at(lexemes, at + 1) if is_inside and _begins_source(reader, at) else None
         if found is None or (len(found[0]) == 1 and _may_be_of_with(reader, found[0][0])):
             continue
         name, behind = found

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 
 from ...access.builtin import SEQUENCE_FUNCTIONS
 from ...pg_catalog.functions import MACROS
@@ -52,6 +52,18 @@ _TYPES = {
     "cardinal_number": "INTEGER",
     "time_stamp": "TIMESTAMPTZ",
 }
+STORED_AS_TEXT = frozenset(
+    {
+        *("inet", "cidr", "macaddr", "macaddr8", "tsvector", "tsquery", "xml", "money", "jsonpath", "pg_lsn"),
+        *("point", "line", "lseg", "box", "path", "polygon", "circle", "citext", "hstore", "ltree"),
+        *(
+            f"{kind}{many}range"
+            for kind in ("int4", "int8", "num", "ts", "tstz", "date")
+            for many in ("", "multi")
+        ),
+    }
+)
+"""Types of PostgreSQL and of its common extensions that DuckDB lacks. Columns hold their values as text."""
 _NUMBERS_OF_POSTGRESQL = frozenset({"numeric", "decimal", "dec", "float"})
 """Those that DuckDB has under these names with fewer digits."""
 _NUMBERS = frozenset({"oid", "int", "int4", "int8", "integer", "bigint"})
@@ -82,10 +94,10 @@ def is_cast(lexemes: list[Lexeme], index: int) -> bool:
     return opening > 0 and lexemes[opening - 1].upper in ("CAST", "TRY_CAST")
 
 
-def cast(lexemes: list[Lexeme], index: int) -> Generator[Edit, None, int]:
+def cast(lexemes: list[Lexeme], index: int, has_type: Callable[[str], bool]) -> Generator[Edit, None, int]:
     """A cast with `::` or `AS` at `index`: DuckDB's type, or what looks a name or an OID up.
 
-    Returns the index at which to go on.
+    has_type: whether the user has made a type of this name. Returns the index at which to go on.
     """
     start = index + 1
     first = start + 2 if text_at(lexemes, start + 1) == "." else start
@@ -117,11 +129,18 @@ def cast(lexemes: list[Lexeme], index: int) -> Generator[Edit, None, int]:
         )
     elif key in _TYPES:
         yield Edit(lexemes[start].start, lexemes[first].end, _TYPES[key])
+    elif key in STORED_AS_TEXT and _is_value(lexemes[index - 1]) and not has_type(key):
+        yield Edit(lexemes[start].start, lexemes[first].end, "VARCHAR")
     elif first != start and folded_at(lexemes, start) in ("pg_catalog", "information_schema"):
         yield Edit(lexemes[start].start, lexemes[first].start, "")
     elif first != start:
         return start  # A type of the user's, in a schema.
     return first + 1
+
+
+def _is_value(lexeme: Lexeme) -> bool:
+    """Whether it is a text as a client sends it. Of anything else such a cast would compute a value."""
+    return lexeme.kind in (Kind.STRING, Kind.PARAMETER) or lexeme.upper == "NULL"
 
 
 def _look_up(lexemes: list[Lexeme], index: int, last: int, kind: str) -> Iterator[Edit]:

@@ -22,10 +22,18 @@ import re
 from collections.abc import Callable, Generator, Iterator
 
 from ...access.builtin import SEQUENCE_FUNCTIONS
+from ...errors import NotSupportedError
 from ...gateway.databases import MAIN
 from ...lazy import dataclass
 from ...pg_catalog.contents import HOME
-from ...pg_catalog.functions import INFORMATION_MACROS, MACROS, OF_HOME, RELATION_CHECKS, TABLE_MACROS
+from ...pg_catalog.functions import (
+    INFORMATION_MACROS,
+    MACROS,
+    OF_HOME,
+    PURE_MACROS,
+    RELATION_CHECKS,
+    TABLE_MACROS,
+)
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.search_path import SearchPath
@@ -53,7 +61,7 @@ class Meaning:
     """What a text's meaning depends on.
 
     user: who asks. has_public: whether the user has made a schema `public`. process: the number of the session.
-    has_schema, has_macro: whether the user has made a schema or a macro of this name. time_zone: gives the session's.
+    has_schema, has_macro, has_type: whether the user has made one of this name. time_zone: gives the session's.
     database: its name. path: the session's search path, if it has set one.
     """
 
@@ -65,6 +73,7 @@ class Meaning:
     time_zone: Callable[[], str] = lambda: "UTC"
     database: str = MAIN
     path: SearchPath | None = None
+    has_type: Callable[[str], bool] = lambda _: False
 
     @property
     def schemas_sql(self) -> str:
@@ -131,7 +140,7 @@ def _edits(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
     while index < len(lexemes):
         lexeme = lexemes[index]
         if lexeme.text == "::" or (lexeme.upper == "AS" and is_cast(lexemes, index)):
-            index = yield from cast(lexemes, index)
+            index = yield from cast(lexemes, index, meaning.has_type)
         elif lexeme.kind in (Kind.WORD, Kind.QUOTED):
             index = yield from _name(lexemes, index, meaning)
         else:
@@ -153,6 +162,17 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
         last = index + 3 if text_at(lexemes, index + 2) == "." else index + 1
         if folded_at(lexemes, last) in ("default", "C", "POSIX", "c", "posix"):
             yield Edit(lexeme.start, lexemes[last].end, "")
+            return last + 1
+    last = index + 2 if name == "pg_catalog" and follows == "." else index
+    if text_at(lexemes, last + 1) == "(":
+        if folded_at(lexemes, last) == "set_config":
+            raise NotSupportedError(
+                "set_config() is only supported in a SELECT that lists nothing else, over PostgreSQL's protocol",
+                hint="Send SELECT set_config(…) or SET as a statement of its own.",
+                position=lexeme.start + 1,
+            )
+        if inlined := list(_inlined(lexemes, index, last, meaning)):
+            yield from inlined
             return last + 1
     if name in ("pg_catalog", "information_schema") and follows == ".":
         if folded_at(lexemes, index + 2) == "current_setting":
@@ -192,8 +212,48 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
         and follows != "."
     ):
         argument = meaning.schemas_sql if name in OF_HOME else ""
-        yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.{_WITHOUT_PARENTHESES[name]}({argument})")
+        call = f"{SCHEMA}.{_WITHOUT_PARENTHESES[name]}({argument})"
+        yield Edit(
+            lexeme.start,
+            lexeme.end,
+            _constant(_WITHOUT_PARENTHESES[name], meaning) if _writes(lexemes) else call,
+        )
     return index + 1
+
+
+def _writes(lexemes: list[Lexeme]) -> bool:
+    """Whether a statement may run on shards, which have none of our macros."""
+    return any(
+        lexeme.upper in ("INSERT", "UPDATE", "DELETE", "MERGE", "CREATE", "ALTER") for lexeme in lexemes
+    )
+
+
+def _constant(function: str, meaning: Meaning) -> str:
+    is_schema = function == "current_schema"
+    return (
+        f"({meaning.schemas_sql})[1]" if is_schema else f"CAST({quote_string(meaning.database)} AS VARCHAR)"
+    )
+
+
+def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: Meaning) -> Iterator[Edit]:
+    """In a write, the body of a macro that reads no table in place of its call, whose name spans `first` to `last`."""
+    name, closing = folded_at(lexemes, last), matching_parenthesis(lexemes, last + 1)
+    if (
+        closing is None
+        or not (name in _WITHOUT_PARENTHESES.values() or name in PURE_MACROS)
+        or not _writes(lexemes)
+    ):
+        return
+    if name not in PURE_MACROS:
+        yield Edit(lexemes[first].start, lexemes[closing].end, _constant(name, meaning))
+        return
+    ((parameters, body),) = MACROS[name]
+    names = parameters.split(", ")
+    yield Edit(lexemes[first].start, lexemes[last + 1].end, f"list_transform([struct_pack({names[0]} := ")
+    for comma, parameter in zip(commas(lexemes, last + 1, closing), names[1:], strict=False):
+        yield Edit(comma.start, comma.end, f", {parameter} := ")
+    body = re.sub(rf"\b({'|'.join(names)})\b", r"__arguments.\1", body)
+    yield Edit(lexemes[closing].start, lexemes[closing].end, f")], lambda __arguments: {body})[1]")
 
 
 def _is_schema(lexemes: list[Lexeme], index: int) -> bool:
@@ -248,7 +308,8 @@ def _qualified(lexemes: list[Lexeme], index: int, schema: str) -> Iterator[Edit]
 def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, None, int]:
     """A call of current_setting, whose name is from `first` to `last`: the value, where PostgreSQL's is asked for.
 
-    A setting of the engine is asked for by DuckDB's function, which takes none but constant names.
+    A setting of the engine is asked for by DuckDB's function, which takes none but constant names. A custom setting is
+    a variable of the session.
     """
     from ...pg_catalog.static import SETTINGS
 
@@ -260,6 +321,18 @@ def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, No
     if name.kind is Kind.STRING and value is not None:
         yield Edit(lexemes[first].start, lexemes[closing].end, quote_string(value))
         return closing + 1
+    if "." in (name.string or ""):
+        variable = f"CAST(getvariable({quote_string((name.string or '').lower())}) AS VARCHAR)"
+        missing = quote_string(f'unrecognized configuration parameter "{name.string}"')
+        comma = next(iter(commas(lexemes, last + 1, closing)), None)
+        start = f"(CASE WHEN {variable} IS NOT NULL OR ("
+        yield Edit(
+            lexemes[first].start, (comma or lexemes[closing - 1]).end, start if comma else f"{start}false"
+        )
+        yield Edit(
+            lexemes[closing].start, lexemes[closing].end, f") THEN {variable} ELSE error({missing}) END)"
+        )
+        return closing + 1 if comma is None else lexemes.index(comma) + 1
     function = "current_setting" if name.kind is Kind.STRING else f"{SCHEMA}.setting"
     yield Edit(lexemes[first].start, lexemes[last].end, function)
     return last + 1

@@ -104,7 +104,8 @@ def _extracted(call: Call, document: Operand, step: Extraction, *, as_text: bool
     def spelled(root: str, *keys: str) -> str:
         text = (as_json if declared == "json" else as_jsonb)(whole.write(protected(root), *keys))
         is_spelled = f"json_type({whole.write(root, *keys)}) IN ('DOUBLE', 'ARRAY', 'OBJECT')"
-        return f"CASE WHEN {is_spelled} THEN {text if as_text else f'CAST({text} AS JSON)'} ELSE {plain(root, *keys)} END"
+        value = text if as_text else f"CAST({text} AS JSON)"
+        return f"CASE WHEN {is_spelled} THEN {value} ELSE {plain(root, *keys)} END"
 
     if call.is_postgresql and not call.is_stored:
         sql = call.let(whole.inputs, spelled)

@@ -16,6 +16,8 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...shards.definitions import indexes_of
 from ...shards.names import schema_on
+from ...sql.constraints import with_columns
+from ...sql.index_options import CONDITION
 from ...sql.lexer import significant
 from ...sql.names import folded, name_at
 from ...transactions.expression_indexes import check_indexes_made
@@ -167,4 +169,8 @@ def _made_again(sql: str, table: str, renamed: tuple[str, str] | None) -> str:
         if renamed is not None and not is_other and folded(lexeme.identifier) == folded(renamed[0]):
             pieces += [sql[position : lexeme.start], quote_identifier(renamed[1])]
             position = lexeme.end
+        elif renamed is not None and before.text == CONDITION and after.string is not None:
+            condition = with_columns(after.string, {renamed[0].lower(): quote_identifier(renamed[1])})
+            pieces += [sql[position : after.start], quote_string(condition)]
+            position = after.end
     return "".join(pieces) + sql[position : lexemes[-1].end]

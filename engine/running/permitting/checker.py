@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 QUERY_WORDS = frozenset({"SELECT", "FROM", "WITH"})
 """Words that a definition has only where there is a query in it."""
+_WITH_FROM = frozenset({"EXTRACT", "OVERLAY", "SUBSTRING", "TRIM"})
 
 
 class Checker:
@@ -75,11 +76,7 @@ class Checker:
         lexemes = significant(sql)
         for index, lexeme in enumerate(lexemes):
             opening = lexemes[index + 1] if index + 1 < len(lexemes) else None
-            before = lexemes[index - 1].upper if index > 0 else ""
-            is_clause = lexeme.upper == "WITH" and before in ("COLOCATE", "START", "RESTART")
-            is_type = [one.upper for one in lexemes[index : index + 3]] == ["WITH", "TIME", "ZONE"]
-            is_query = lexeme.upper in QUERY_WORDS and not (is_clause or is_type)
-            if is_query or lexeme.kind is Kind.UNFINISHED:
+            if _begins_query(lexemes, index) or lexeme.kind is Kind.UNFINISHED:
                 raise unreadable()
             if opening is not None and opening.text == "(" and lexeme.kind in (Kind.WORD, Kind.QUOTED):
                 constant = text_at(lexemes, index + 2)
@@ -92,6 +89,34 @@ class Checker:
         )
         # DuckDB's `lower` folds other letters than Python's: what is not found would not be looked into.
         return [str(sql) for known, sql in rows if str(known).lower() == name.lower()]
+
+
+def _begins_query(lexemes: list[Lexeme], index: int) -> bool:
+    """Whether a word of a definition may begin a query."""
+    word = lexemes[index].upper
+    if word not in QUERY_WORDS:
+        return False
+    before = [one.upper for one in lexemes[max(index - 2, 0) : index]]
+    after = [one.upper or one.text for one in lexemes[index + 1 : index + 3]]
+    if word == "WITH":
+        is_clause = before[-1:] in (["COLOCATE"], ["START"], ["RESTART"]) or after[:1] == ["("]
+        return not is_clause and after != ["TIME", "ZONE"]
+    if word == "SELECT":
+        return True
+    return (
+        before not in (["IS", "DISTINCT"], ["NOT", "DISTINCT"])
+        and _function_around(lexemes, index) not in _WITH_FROM
+    )
+
+
+def _function_around(lexemes: list[Lexeme], index: int) -> str:
+    """The word before the innermost parenthesis around a lexeme."""
+    depth = 0
+    for at in range(index - 1, 0, -1):
+        depth += (lexemes[at].text == ")") - (lexemes[at].text == "(")
+        if depth < 0:
+            return lexemes[at - 1].upper
+    return ""
 
 
 def in_database(name: Name) -> Name:

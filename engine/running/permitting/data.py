@@ -14,6 +14,7 @@ from ...sql.names import name_at
 from ...sql.several import restarts_identity, truncations
 from ...sql.shown_list import parse_shown_list
 from ...sql.statement import Statement
+from ...storage import duck
 from .checker import Checker, in_database
 from .uses import unreadable, uses_of_change, uses_of_merge, uses_of_query
 
@@ -102,6 +103,7 @@ def truncate(checker: Checker, statement: Statement) -> None:
 def merge(checker: Checker, statement: Statement) -> None:
     parts = parse_change(statement.text)
     if parts is None:
+        duck.parse(checker.connection, statement.text)  # A syntax error is reported as one.
         raise unreadable()
     checker.judge.check(uses_of_merge(checker.connection, parts))
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from ...access.rights import Right, TableRight
 from ...access.roles import RELATION
-from ...errors import ProgrammingError
+from ...errors import Error, NotSupportedError, ProgrammingError
 from ...sql.classify import StatementKind
 from ...sql.clauses import parse_create_table
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
@@ -166,7 +166,7 @@ def of_owner(checker: Checker, statement: Statement) -> None:
         _index(checker, statement)
         return
     if kind not in OBJECT_KINDS:
-        raise unreadable()
+        raise _for_superusers(checker, statement, kind)
     name = name_of_target(sql)
     if not name:
         raise unreadable()
@@ -179,6 +179,17 @@ def of_owner(checker: Checker, statement: Statement) -> None:
         _check_references(checker, sql, name)
 
 
+def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
+    """The error for an ALTER, DROP or COMMENT of a kind of object that has no owner, or does not exist here."""
+    verb = significant(statement.text)[0].upper
+    what = f"{'COMMENT ON' if verb == 'COMMENT' else verb} {kind}"
+    try:
+        duck.parse(checker.connection, statement.text)
+    except Error:
+        return NotSupportedError(f"{what} is not supported")
+    return denied(f"permission denied: {what} is for superusers")
+
+
 def _check_one_name(lexemes: list[Lexeme]) -> None:
     """Refuse a DROP of several: only the first would be looked at."""
     if any(lexeme.text == "," for lexeme in lexemes):
@@ -189,8 +200,10 @@ def _check_one_name(lexemes: list[Lexeme]) -> None:
 
 def _index(checker: Checker, statement: Statement) -> None:
     name = name_of_target(statement.text)
-    if not name or statement.kind not in (StatementKind.CREATE_INDEX, StatementKind.DROP):
-        raise unreadable()
+    if not name or statement.kind is StatementKind.ALTER:
+        raise _for_superusers(checker, statement, "INDEX")
+    if statement.kind is StatementKind.COMMENT:
+        checker.words(statement.text)
     if statement.kind is StatementKind.CREATE_INDEX:
         checker.words(statement.text)
         checker.judge.owner(RELATION, name, must_exist=True)

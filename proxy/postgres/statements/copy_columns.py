@@ -155,10 +155,10 @@ def prepared_batch(batch: pa.RecordBatch, targets: Sequence[Target]) -> pa.Recor
     return pa.RecordBatch.from_arrays([*arrays, lines], names=[*map(column_name, range(len(targets))), LINE])
 
 
-def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target]) -> None:
+def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target], *, rounds: bool) -> None:
     """Raise DataError for a text that would lose something in its column, such as decimals of a number."""
     for index, target in enumerate(targets):
-        bound = bound_of(target.column) if target.column.declared else None
+        bound = bound_of(target.column, rounds=rounds) if target.column.declared else None
         if bound is None:
             continue
         import pyarrow.compute
@@ -178,9 +178,11 @@ def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target]) -> None:
             try:
                 bound.check(text)
             except DataError as error:
-                raise bad_line(
+                told = bad_line(
                     target.table, line, error.message, column=target.column.name, sqlstate=error.sqlstate
-                ) from None
+                )
+                told.hint = error.hint
+                raise told from None
 
 
 def is_array(kind: str) -> bool:

@@ -121,7 +121,7 @@ class CopyIn:
         if self._reader is not None and self._spool is not None:
             for batch in self._reader.read(data, last=last):
                 if batch.num_rows:
-                    check_bounds(batch, self._targets)
+                    check_bounds(batch, self._targets, rounds=self._state.rounds_numeric)
                     is_text = self._text.options.format != "binary"
                     self._spool.add(prepared_batch(batch, self._targets) if is_text else batch)
 
@@ -202,7 +202,7 @@ class CopyOut:
         result = self._started()
         context, query = self._state.session.context, self._query()
         told = told_columns(result.columns, origins(context, translated(context, query)), query)
-        writer = writer_for(self._text.options, told)
+        writer = writer_for(self._text.options, self._state.styled(told))
         yield writer.start()
         try:
             if result.comes_as_arrow:

@@ -16,12 +16,13 @@ from .do_block import find_do
 from .dropped_sequence import find_drop_sequence
 from .ending import find_deallocate, find_discard, find_listen
 from .extensions import find_extension
+from .indexes import find_alter_index, find_create_index
 from .set_config import find_set_config
 from .setting import find_pragma, find_reset, find_set, find_show
 from .signals import find_signal
 from .statement import Statement
+from .substitute_types import find_type
 from .temporary_table import find_create_until_commit
-from .unnamed_index import find_unnamed_index
 
 if TYPE_CHECKING:
     from ..state import ClientState
@@ -29,12 +30,14 @@ if TYPE_CHECKING:
 Found = Statement | CopyIn | CopyOut
 
 
-def _find_create(state: ClientState, sql: str) -> Statement | None:
-    finders = (find_create_until_commit, find_create_table, find_unnamed_index, find_extension)
-    return next(filter(None, (finder(state, sql) for finder in finders)), None)
+Finder = Callable[["ClientState", str], Found | None]
 
 
-_FINDERS: dict[str, Callable[[ClientState, str], Found | None]] = {
+def _first(*finders: Finder) -> Finder:
+    return lambda state, sql: next(filter(None, (finder(state, sql) for finder in finders)), None)
+
+
+_FINDERS: dict[str, Finder] = {
     "set": find_set,
     "pragma": find_pragma,
     "reset": find_reset,
@@ -45,9 +48,12 @@ _FINDERS: dict[str, Callable[[ClientState, str], Found | None]] = {
     "fetch": find_fetch,
     "move": find_fetch,
     "close": find_close,
-    "create": _find_create,
-    "drop": lambda state, sql: find_drop_sequence(state, sql) or find_extension(state, sql),
-    "alter": find_alter_table,
+    "create": _first(
+        find_create_until_commit, find_create_table, find_create_index, find_extension, find_type
+    ),
+    "drop": _first(find_drop_sequence, find_extension, find_type),
+    "alter": _first(find_alter_table, find_alter_index, find_type),
+    "comment": find_type,
     "copy": find_copy,
     "listen": find_listen,
     "notify": find_listen,

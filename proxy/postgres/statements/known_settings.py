@@ -17,6 +17,8 @@ from duckraft.engine.lazy import dataclass
 VERSION = "15.0"
 """The version of PostgreSQL whose protocol and dialect clients may count on."""
 VERSION_NUMBER = "150000"
+ROUND_NUMERIC = "round_numeric"
+"""The setting by which a `numeric` without a precision rounds a value that has too many decimals."""
 
 _INTEGER = re.compile(r"\s*([+-]?\d+(?:\.\d*)?)\s*([a-zA-Z]*)\s*")
 _UNITS = {
@@ -147,8 +149,9 @@ _MEANING = (
     KnownSetting("DateStyle", "ISO, MDY", _date_style, reported=True),
     KnownSetting("standard_conforming_strings", "on", _strings, reported=True),
     _one_of(
-        "IntervalStyle", "postgres", missing=("postgres_verbose", "sql_standard", "iso_8601"), reported=True
+        "IntervalStyle", "postgres", "iso_8601", missing=("postgres_verbose", "sql_standard"), reported=True
     ),
+    _boolean(ROUND_NUMERIC, "off"),
     _one_of("bytea_output", "hex", missing=("escape",)),
     _text("application_name", "", reported=True),
     _one_of("role", "none"),

@@ -1,7 +1,8 @@
 """The settings of one client: what each is now, and what it will be when the open transaction ends.
 
 As in PostgreSQL, what a transaction sets is undone by its ROLLBACK, and what it sets LOCAL ends with it.
-Some of the settings are the engine's own, which keeps them; the time zone is DuckDB's.
+Some of the settings are the engine's own, which keeps them; the time zone is DuckDB's. A custom setting such as
+`app.tenant` is also a variable of the session, from which statements, views and defaults read it.
 Promises: a client is told of each change of a reported setting once (`take_reported`).
 Leaves to others: which values a setting takes (`known_settings.py`), how statements are written (`setting.py`).
 """
@@ -17,7 +18,7 @@ from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.gateway.own_settings import OWN
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage import duck
-from duckraft.engine.types import quote_string
+from duckraft.engine.types import quote_identifier, quote_string
 
 from . import search_path
 from .known_settings import KNOWN, invalid
@@ -278,8 +279,10 @@ class SessionSettings:
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
 
     def _is_engines(self, folded: str) -> bool:
-        return folded in OWN or folded in OF_DUCKDB or folded == SEARCH_PATH
+        return folded in OWN or folded in OF_DUCKDB or folded == SEARCH_PATH or "." in folded
 
 
 def _set_sql(folded: str, value: str) -> str:
+    if "." in folded:
+        return f"SET VARIABLE {quote_identifier(folded)} = {quote_string(value)}"
     return f"SET {'SESSION ' if folded in OF_DUCKDB else ''}{folded} = {quote_string(value)}"

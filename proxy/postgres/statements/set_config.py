@@ -1,7 +1,11 @@
-"""`SELECT set_config(…), current_setting(…)` and nothing else, as clients send it when they connect."""
+"""A SELECT of nothing but `set_config(…)` and `current_setting(…)`, as clients send it when they connect.
+
+Promises: `set_config` is the same as SET, with the same privileges. Anywhere else it is refused, by the dialect.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import ProgrammingError
@@ -12,7 +16,7 @@ from duckraft.engine.sql.reader import Reader
 from duckraft.engine.types import Column, Parameters
 
 from .known_settings import boolean
-from .setting import set_value, text_of, unknown_setting
+from .setting import get_value, set_value, text_of, unknown_setting
 from .statement import Statement
 
 if TYPE_CHECKING:
@@ -21,47 +25,47 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class _Call:
-    """A call in the list. arguments: what each says, or the number of its parameter, from 1; None for NULL."""
+    """A call in the list. arguments: the lexemes of each. name: of its column."""
 
     function: str
-    arguments: tuple[str | int | None, ...]
+    arguments: tuple[Sequence[Lexeme], ...]
     name: str
 
 
 class SetConfig(Statement):
-    """A SELECT of nothing but such calls."""
+    """Such a SELECT. query: gives the arguments of all its calls, a row for each of its rows; empty for constants."""
 
-    def __init__(self, state: ClientState, calls: list[_Call]) -> None:
+    def __init__(self, state: ClientState, calls: list[_Call], query: str) -> None:
         self._state = state
         self._calls = calls
-        numbers = {one for call in calls for one in call.arguments if isinstance(one, int)}
-        # The third argument of set_config is a truth, which a client may send as text too.
-        self.query = (
-            f"SELECT {', '.join(f'CAST(${number} AS VARCHAR)' for number in sorted(numbers))}"
-            if numbers
-            else ""
-        )
+        self.query = query
 
     def describe(self) -> tuple[Column, ...]:
         """A column for each call."""
         return tuple(Column(call.name, "VARCHAR") for call in self._calls)
 
     def run(self, parameters: Parameters = None) -> Result:
-        """One row."""
+        """Make the calls, row by row."""
         self._state.check_usable()
-        given: list[object] = (
-            list(parameters.values()) if isinstance(parameters, dict) else list(parameters or ())
-        )
-        row = tuple(self._run(call, [_value(one, given) for one in call.arguments]) for call in self._calls)
-        return Result(self.describe(), "SELECT", rows=[row], rowcount=1)
+        if self.query:
+            given = self._state.run(self.query, parameters).fetchall()
+        else:
+            given = [tuple(text_of(one[0]) for call in self._calls for one in call.arguments)]
+        rows = [
+            tuple(self._run(call, [next(values) for _ in call.arguments]) for call in self._calls)
+            for values in map(iter, given)
+        ]
+        return Result(self.describe(), "SELECT", rows=rows, rowcount=len(rows))
 
     def _run(self, call: _Call, arguments: list[str | None]) -> str | None:
-        name = arguments[0] or ""
+        name = arguments[0]
+        if name is None:
+            raise ProgrammingError("the name of a setting must not be NULL", sqlstate="22004")
         if call.function == "set_config":
-            local = boolean("is_local", arguments[2] or "false") == "on"
-            set_value(self._state, name, arguments[1] or "", local=local)
-            return self._state.settings.get(name)
-        value = self._state.settings.get(name) if self._state.settings.knows(name) else None
+            return set_value(
+                self._state, name, arguments[1], local=boolean("is_local", arguments[2] or "false") == "on"
+            )
+        value = get_value(self._state, name)
         if value is None and not (
             len(arguments) == 2 and boolean("missing_ok", arguments[1] or "false") == "on"
         ):
@@ -70,17 +74,27 @@ class SetConfig(Statement):
 
 
 def find_set_config(state: ClientState, sql: str) -> Statement | None:
-    """The statement, if that is what it is, and if its settings are kept here; None for all others."""
+    """The statement, if that is what it is; None for all others."""
     reader = Reader(sql)
-    calls = [_call(reader, *span) for span in reader.listed(1, reader.end)]
-    known = [call for call in calls if call is not None]
-    if not known or len(known) != len(calls):
+    end = reader.find(1, "FROM", "WHERE") or reader.end
+    found = [_call(reader, *span) for span in reader.listed(1, end)]
+    calls = [call for call in found if call is not None]
+    if not calls or len(calls) != len(found):
         return None
-    for call in known:
-        name = call.arguments[0]
-        if isinstance(name, str) and not state.settings.knows(name):
-            return None
-    return SetConfig(state, known)
+    arguments = [one for call in calls for one in call.arguments]
+    is_constant = end == reader.end and all(len(one) == 1 and _is_constant(one[0]) for one in arguments)
+    if all(call.function == "current_setting" for call in calls) and (
+        end < reader.end
+        or (is_constant and not all(state.settings.knows(text_of(call.arguments[0][0])) for call in calls))
+    ):
+        return None  # The engine answers it, with the types of DuckDB's settings.
+    listed = ", ".join(f"CAST({sql[one[0].start : one[-1].end]} AS VARCHAR)" for one in arguments)
+    rest = sql[reader.lexemes[end].start :] if end < reader.end else ""
+    return SetConfig(state, calls, "" if is_constant else f"SELECT {listed} {rest}")
+
+
+def _is_constant(lexeme: Lexeme) -> bool:
+    return lexeme.string is not None or lexeme.upper in ("TRUE", "FALSE")
 
 
 def _call(reader: Reader, start: int, end: int) -> _Call | None:
@@ -93,45 +107,10 @@ def _call(reader: Reader, start: int, end: int) -> _Call | None:
     closing = reader.closing(start + 1) if reader.symbol(start + 1) == "(" else None
     if function not in ("set_config", "current_setting") or closing is None:
         return None
-    arguments = [_argument(reader, *span) for span in reader.listed(start + 2, closing)]
-    wanted = (3,) if function == "set_config" else (1, 2)
-    if len(arguments) not in wanted or any(argument is _UNREADABLE for argument in arguments):
+    arguments = tuple(reader.lexemes[first:last] for first, last in reader.listed(start + 2, closing))
+    alias = reader.lexemes[closing + 1 + (reader.word(closing + 1) == "AS") : end]
+    if len(arguments) not in ((3,) if function == "set_config" else (1, 2)) or not all(arguments):
         return None
-    alias = reader.lexemes[closing + 1 : end]
-    if alias and alias[0].upper == "AS":
-        alias = alias[1:]
-    if len(alias) > 1:
+    if len(alias) > 1 or any(one.kind not in (Kind.WORD, Kind.QUOTED) for one in alias):
         return None
-    return _Call(function, tuple(arguments), alias[0].identifier if alias else function)
-
-
-_UNREADABLE = -1
-
-
-def _argument(reader: Reader, start: int, end: int) -> str | int | None:
-    """A string, a truth, NULL or a parameter, with or without a cast."""
-    lexeme = reader.lexemes[start]
-    if end - start == 3 and reader.symbol(start + 1) == "::":
-        end = start + 1
-    if end - start != 1:
-        return _UNREADABLE
-    return _read(lexeme)
-
-
-def _read(lexeme: Lexeme) -> str | int | None:
-    if lexeme.kind is Kind.PARAMETER and lexeme.text[1:].isdigit():
-        return int(lexeme.text[1:])
-    if lexeme.upper == "NULL":
-        return None
-    if lexeme.kind is Kind.STRING or lexeme.upper in ("TRUE", "FALSE"):
-        return text_of(lexeme)
-    return _UNREADABLE
-
-
-def _value(argument: str | int | None, given: list[object]) -> str | None:
-    if not isinstance(argument, int):
-        return argument
-    if argument > len(given):
-        raise ProgrammingError(f"there is no value for parameter ${argument}", sqlstate="42P02")
-    value = given[argument - 1]
-    return None if value is None else str(value).lower() if isinstance(value, bool) else str(value)
+    return _Call(function, arguments, alias[0].identifier if alias else function)

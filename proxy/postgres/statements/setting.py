@@ -13,7 +13,7 @@ from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.results.result import Result
 from duckraft.engine.sql.lexer import Kind, Lexeme
 from duckraft.engine.sql.words import Words
-from duckraft.engine.types import Column, Parameters
+from duckraft.engine.types import Column, Parameters, quote_identifier, quote_string
 
 from .session_settings import OF_DUCKDB, OF_TRANSACTION, SEARCH_PATH, TIME_ZONE
 from .statement import Statement, refuse_parameters
@@ -163,12 +163,29 @@ def unknown_setting(name: str) -> ProgrammingError:
     return ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
 
 
-def set_value(state: ClientState, name: str, value: str, *, local: bool) -> None:
-    """What `set_config` does. Raises errors.Error."""
+def get_value(state: ClientState, name: str) -> str | None:
+    """What `current_setting` gives; None if there is no such setting. Raises errors.Error."""
+    if state.settings.knows(name):
+        return state.settings.get(name)
+    query = "SELECT value FROM duckdb_settings() WHERE lower(name) = lower($1)"
+    return next((value for (value,) in state.run(query, [name]).fetchall()), None)
+
+
+def set_value(state: ClientState, name: str, value: str | None, *, local: bool) -> str | None:
+    """What `set_config` does; gives the new value. value: None for the default. Raises errors.Error."""
+    values = None if value is None else [value]
     if name.lower() in ("role", "session_authorization"):
-        _check_role(state, [value])
-        return
-    state.settings.set(name, value, local=local)
+        _check_role(state, values)
+    elif name.lower() in OF_TRANSACTION:
+        _set_transaction(state, name.lower(), values).run()
+    elif state.settings.knows(name):
+        _set(state, name, values, local=local).run()
+    else:
+        scope = f"{'LOCAL ' * local}{quote_identifier(name)}"
+        state.session.execute(
+            f"RESET {scope}" if value is None else f"SET {scope} = {quote_string(value)}"
+        ).close()
+    return get_value(state, name)
 
 
 def _name(words: Words) -> str:
@@ -234,8 +251,8 @@ def _values(words: Words) -> list[str] | None:
 
 def text_of(lexeme: Lexeme) -> str:
     """What a word, a name, a string or a number says."""
-    if lexeme.kind is Kind.STRING and lexeme.text.startswith("'"):
-        return lexeme.text[1:-1].replace("''", "'")
+    if lexeme.string is not None:
+        return lexeme.string
     if lexeme.kind is Kind.STRING:
         raise ProgrammingError("a value is written as '…'", sqlstate="42601", position=lexeme.start + 1)
     return lexeme.identifier if lexeme.kind is Kind.QUOTED else lexeme.text.lower()

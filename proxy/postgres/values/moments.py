@@ -74,7 +74,7 @@ def offset_text(seconds: int) -> str:
 def interval_text(interval: Interval) -> str:
     """An interval such as `1 year 2 mons -3 days +04:05:06.7`."""
     months, days, micros = interval
-    years, months = divmod(abs(months), 12) if months >= 0 else (-(-months // 12), -(-months % 12))
+    years, months = _divided(months, 12)
     parts: list[str] = []
     negative = False
     for count, unit in ((years, "year"), (months, "mon"), (days, "day")):
@@ -86,6 +86,27 @@ def interval_text(interval: Interval) -> str:
         sign = "-" if micros < 0 else "+" if negative else ""
         parts.append(sign + time_text(abs(micros)))
     return " ".join(parts)
+
+
+def iso_interval_text(interval: Interval) -> str:
+    """An interval such as `P1Y2M-3DT4H5M6.7S`."""
+    months, days, micros = interval
+    minutes, micros = _divided(micros, 60_000_000)
+    seconds = f"{'-' * (micros < 0)}{abs(micros) // 1_000_000}.{abs(micros) % 1_000_000:06d}".rstrip(
+        "0"
+    ).rstrip(".")
+    dated = zip((*_divided(months, 12), days), "YMD", strict=True)
+    timed = zip((*_divided(minutes, 60), seconds if micros else 0), "HMS", strict=True)
+    date_part, time_part = (
+        "".join(f"{count}{unit}" for count, unit in part if count) for part in (dated, timed)
+    )
+    return f"P{date_part}{'T' * bool(time_part)}{time_part}" if date_part or time_part else "PT0S"
+
+
+def _divided(number: int, by: int) -> tuple[int, int]:
+    """Quotient and remainder, both with the sign of the number."""
+    whole, rest = divmod(abs(number), by)
+    return (whole, rest) if number >= 0 else (-whole, -rest)
 
 
 def micros_of(moment: datetime) -> int:

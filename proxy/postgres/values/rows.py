@@ -25,12 +25,15 @@ from .arrow_types import arrow_types
 from .framing import checked
 from .json_text import json_text
 from .numbers import numeric_binary, numeric_text, without_padding
-from .scalars import Encoder, binary_encoder, text_encoder
+from .scalars import Encoder, binary_encoder, iso_interval_text, text_encoder
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ..resolving import Origin
+
+ISO_INTERVAL = "interval in ISO 8601"
+"""In place of a declared type: has an encoder write intervals in this style."""
 
 _NULL = b"\xff\xff\xff\xff"
 _length = struct.Struct("!i").pack
@@ -124,12 +127,15 @@ def kind_of(column: Column) -> str:
 def encoder(kind: str, code: int, declared: str = "") -> Encoder:
     """What writes a value that is not NULL. kind: a DuckDB type. code: 0 for text, 1 for binary.
 
-    declared: the type that clients are told, if that is another.
+    declared: the type that clients are told, if that is another; or ISO_INTERVAL.
     """
+    style, declared = (declared, "") if declared == ISO_INTERVAL else ("", declared)
     known = told_type(declared)[0] if declared else pg_type(kind)
+    if style and not code and known.oid == types.INTERVAL:
+        return iso_interval_text
     if known.element:
         element, dimensions = array_of(kind)
-        inner = encoder("JSONB" if known.element == types.JSONB else element, code)
+        inner = encoder("JSONB" if known.element == types.JSONB else element, code, style)
         if code:
             return partial(array_binary, element=inner, element_oid=known.element, dimensions=len(dimensions))
         return partial(array_text, element=inner, dimensions=len(dimensions))

@@ -166,6 +166,11 @@ def _interval_parts(value: Any) -> moments.Interval:
     return months, days, micros
 
 
+def iso_interval_text(value: Any) -> bytes:
+    """An interval in the style `iso_8601`."""
+    return moments.iso_interval_text(_interval_parts(value)).encode()
+
+
 def _interval_text(value: Any) -> bytes:
     return moments.interval_text(_interval_parts(value)).encode()
 
