@@ -79,6 +79,7 @@ SUPPORT = (
     "tests/differential/",
     "tests/isolation/",
     "tests/like_duckdb/",
+    "tests/operators/",
     "tests/pages/",
     "tests/released/",
     "tests/replay/",

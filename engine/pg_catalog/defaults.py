@@ -8,7 +8,7 @@ from decimal import Decimal
 from ..sql.lexer import Kind, Lexeme, significant
 from ..types import quote_string
 
-_SEQUENCE = re.compile(r"nextval\('([^']*)'\)")
+_SEQUENCE = re.compile(r"nextval\('(?:main[.])?([^']*)'\)")
 _PLAIN_NAME = re.compile(r'"([a-z_][a-z0-9_]*)"')
 _NEEDS_QUOTES = re.compile(r'(?i)^null$|^$|[{},"\\\s]')
 _NUMBERS = re.compile(r"smallint|integer|bigint|numeric|real|double precision")

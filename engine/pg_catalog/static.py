@@ -280,10 +280,11 @@ CONTENTS: Contents = {
         SELECT name, '1.0' AS default_version, '1.0' AS installed_version, comment
         FROM (VALUES {_EXTENSION_ROWS}) AS e(name, comment)
     """,
+    # Without DuckDB's own, which a schema that is dumped from here could not ask PostgreSQL for.
     "pg_extension": f"""
         SELECT 14000 + row_number() OVER (ORDER BY name) AS oid, name AS extname, {OWNER} AS extowner,
             {SYSTEM_NAMESPACE} AS extnamespace, installed_version AS extversion, 3079 AS tableoid
-        FROM {S}.pg_available_extensions
+        FROM {S}.pg_available_extensions WHERE name NOT IN ('json', 'icu', 'parquet')
     """,
     "pg_range": """
         SELECT * FROM (VALUES (3904, 23), (3906, 1700), (3908, 1114), (3910, 1184), (3912, 1082), (3926, 20))

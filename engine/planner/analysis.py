@@ -20,6 +20,7 @@ from ..sql.lexer import significant
 from .parsing import DIALECT, parse
 
 _DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORECASE)
+_FROM_END = re.compile(r"\[-\d")
 
 REF = "duckraft_ref"
 """The key in a table node's `meta` under which its number among the references is kept."""
@@ -116,7 +117,7 @@ def _is_misread(text: str, root: exp.Expr) -> bool:
     array, `$[-1]`, is equal to the last but one for sqlglot, which compares hashes: those of -1 and -2 are the same.
     """
     return ("#" in text and root.find(exp.PositionalColumn) is not None) or (
-        "[-" in text and root.find(exp.JSONPathSubscript) is not None
+        _FROM_END.search(text) is not None and root.find(exp.JSONPathSubscript) is not None
     )
 
 

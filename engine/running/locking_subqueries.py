@@ -103,7 +103,7 @@ class _Rows:
             for at, one in enumerate(self.columns)
         )
         listed = (
-            ", ".join(map(_literal, row, self.columns)) for row in self.rows or [[None] * len(self.columns)]
+            ", ".join(map(_literal, row, self.columns)) for row in self.rows or [(None,) * len(self.columns)]
         )
         names = ", ".join(f"c{at}" for at in range(len(self.columns)))
         values = f"(VALUES ({'), ('.join(listed)})) AS locked({names})"
@@ -129,7 +129,7 @@ def _literal(value: object, column: Column) -> str:
             f'a subquery that locks rows cannot return the value of column "{column.name}" ({column.type})',
             hint="Select only the keys in it, and read the other columns outside.",
         )
-    return sql_literal(value)  # type: ignore[arg-type]  # Other types go by their text.
+    return sql_literal(value)
 
 
 def _common_before(reader: Reader, opening: int) -> str:

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from typing import Any
 
-from duckraft.engine.errors import Error, InternalError, NotSupportedError, OperationalError, ProgrammingError
+from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog.filling import refresh
 from duckraft.engine.pg_catalog.types import as_in_catalog
@@ -97,14 +97,10 @@ class Backend:
             raise
         except Error as error:
             self._failed(message, error)
-        except RecursionError:
-            self._failed(message, ProgrammingError("the statement nests too deep", sqlstate="54001"))
         except Exception as error:
-            log.exception("while handling %s", type(message).__name__)
-            told = InternalError(
-                f"{type(error).__name__}: {error}", hint="This is a bug in duckraft. Please report it."
-            )
-            self._failed(message, told)
+            if not isinstance(error, RecursionError):
+                log.exception("while handling %s", type(message).__name__)
+            self._failed(message, as_error(error))
 
     def lookup(self, series: list[messages.Message]) -> LookupSeries | None:
         """The lookup that messages ask for, if that is all they do.

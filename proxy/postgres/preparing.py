@@ -40,7 +40,6 @@ from .state import ClientState
 from .statements.copying import CopyIn, CopyOut
 from .statements.finding import find
 from .statements.statement import Statement
-from .statements.substitute_types import with_substitute_types
 from .values import decode
 from .written import KnownTexts, Written
 
@@ -83,7 +82,6 @@ OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKin
 """Kinds of statements that no transaction contains, and that give no rows."""
 _TEMPORARY = re.compile(r"\s*create\s+(local\b|global\b)?\s*temp(?:orary)?\s", re.IGNORECASE)
 _PRESERVING = re.compile(r"\son\s+commit\s+preserve\s+rows[\s;]*\Z", re.IGNORECASE)
-_TABLE = re.compile(r"(?:\s|--[^\n]*\n)*+(?:create|alter)\s[^(]*\btable\b", re.IGNORECASE)
 _CONCURRENTLY = re.compile(r"(\s*drop\s+index\s+)concurrently(?=\s)", re.IGNORECASE)
 _SEQUENCE = re.compile(r"\s*create\s+sequence\s", re.IGNORECASE)
 _OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
@@ -187,8 +185,6 @@ class Preparer:
             if is_as_written and self._texts.written(self._state, sql, one.kind) is None:
                 return replace(one, sql=sql, text=sql)
         sql = _without_defaults(sql)
-        if _TABLE.match(sql):
-            sql = with_substitute_types(self._state, sql)
         own = find(self._state, sql)
         if own is not None:
             query = getattr(own, "query", "")

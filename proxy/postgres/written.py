@@ -104,7 +104,7 @@ class KnownTexts:
         return found
 
 
-def written(session: Session, sql: str, kind: StatementKind, *, rounds: bool) -> Written | None:
+def written(session: Session, sql: str, kind: StatementKind, *, rounds: bool = False) -> Written | None:
     """What a statement writes into such columns; None if that is nothing that must be looked at.
 
     rounds: as in `bound_of`. Raises DataError for a literal that would lose something.

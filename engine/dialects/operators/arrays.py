@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..array_literals import array_items, listed
-from .calls import UNKNOWN, Call, Family, Operand
+from .calls import UNKNOWN, UNTYPED, Call, Family, Operand
 
 
 def as_array(operand: Operand, kind: str) -> Operand:
@@ -33,7 +33,7 @@ def quantified(call: Call) -> str | None:
 
 def concatenate(call: Call) -> str:
     """`||` of two arrays, or of an array and an element."""
-    left, right = (as_array(one, _array_type(call)) if one.type == "" else one for one in call.operands)
+    left, right = (as_array(one, _array_type(call)) if one.type == UNTYPED else one for one in call.operands)
     depths = [(one.type or "").count("[") for one in (left, right)]
     if depths[0] > depths[1]:
         return f"list_append({left.sql}, {right.sql})"

@@ -24,6 +24,7 @@ class Family(StrEnum):
     DATETIME = "datetime"
     BYTEA = "bytea"
     FLOAT = "float"
+    NUMERIC = "numeric"
     CHAR = "char"
     OTHER = "other"
 
@@ -36,6 +37,8 @@ def family_of(kind: str, declared: str = "") -> Family:
         return Family.ENUM
     if kind.startswith(("DATE", "TIME", "INTERVAL")):
         return Family.DATETIME
+    if kind.startswith("DECIMAL"):
+        return Family.NUMERIC
     if declared.startswith("bpchar"):
         return Family.CHAR
     return {"JSON": Family.JSON, "BLOB": Family.BYTEA, "DOUBLE": Family.FLOAT, "FLOAT": Family.FLOAT}.get(
@@ -58,7 +61,8 @@ class Operand:
     type: DuckDB's; None if it has not been asked for. declared: PostgreSQL's, where that says more, such as `jsonb` or
     `bpchar(3)`. is_key: it is a column of a primary key or shard key. literal: the text of a constant, also under a
     cast. value: that of a parameter, if the translation is for one run. is_simple: repeating it is cheap and changes
-    nothing. extraction: set if it is a value out of a JSON document.
+    nothing. extraction: set if it is a value out of a JSON document. protected: of a changed document, the SQL
+    before it is printed (`json_text.py`).
     """
 
     sql: str
@@ -70,6 +74,7 @@ class Operand:
     is_simple: bool = False
     has_parameter: bool = False
     extraction: Extraction | None = None
+    protected: str = ""
 
     @property
     def family(self) -> Family:
@@ -83,7 +88,7 @@ class Operand:
 
     def written(self, sql: str, kind: str | None = None) -> Operand:
         """The operand with other SQL that computes it."""
-        return replace(self, sql=sql, type=kind or self.type, extraction=None)
+        return replace(self, sql=sql, type=kind or self.type, extraction=None, protected="")
 
     def cast(self, kind: str) -> Operand:
         """The operand as a value of this type."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from .calls import Call, Operand, substituted
+from .calls import UNTYPED, Call, Operand, substituted
 
 _ZONED = "TIMESTAMP WITH TIME ZONE"
 _ONE_UNIT = re.compile(r"\s*[-+]?\d+\s*[a-zA-Z]*\s*")
@@ -55,9 +55,9 @@ def _beside(operand: Operand, other: Operand) -> Operand:
 def subtract(call: Call) -> str:
     """`-`. An untyped operand has the type of the other one."""
     left, right = call.operands
-    if left.type == "" and (left.literal is not None or right.type != "INTERVAL"):
+    if left.type == UNTYPED and (left.literal is not None or right.type != "INTERVAL"):
         left = left.cast(right.type or "")
-    elif right.type == "" and left.type != "TIME WITH TIME ZONE":
+    elif right.type == UNTYPED and left.type != "TIME WITH TIME ZONE":
         right = right.cast(left.type or "")
     kinds = {left.type, right.type}
     if kinds == {"DATE"}:
@@ -99,7 +99,7 @@ def scale(call: Call) -> str | None:
 def at_time_zone(call: Call) -> str:
     """`AT TIME ZONE`."""
     moment, zone = call.operands
-    return call.with_operands((moment.cast(_ZONED) if moment.type == "" else moment, _zone(call, zone)))
+    return call.with_operands((moment.cast(_ZONED) if moment.type == UNTYPED else moment, _zone(call, zone)))
 
 
 def truncate(call: Call) -> str | None:

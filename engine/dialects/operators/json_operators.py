@@ -17,7 +17,7 @@ from ...types import quote_string
 from ..array_literals import array_items
 from . import json_values
 from .arrays import as_array
-from .calls import UNKNOWN, Call, Extraction, Family, Operand, bind, string
+from .calls import UNKNOWN, UNTYPED, Call, Extraction, Family, Operand, bind, string
 from .json_text import as_json, as_jsonb, protected
 
 _PLAIN_KEY = re.compile(r"[^\W\d]\w*")
@@ -250,9 +250,12 @@ def _changed(
     call: Call, documents: Sequence[Operand], others: Sequence[Operand], write: Callable[..., str]
 ) -> Operand:
     """The `jsonb` that `write` makes from protected documents and other operands; NULL if one of them is."""
-    operands = [*(one.written(protected(one.cast("JSON").sql)) for one in documents), *others]
+    operands = [
+        *(one.written(one.protected or protected(one.cast("JSON").sql)) for one in documents),
+        *others,
+    ]
     changed = call.let([replace(one, is_simple=False) for one in operands], _strict(write))
-    return Operand(f"CAST({as_jsonb(changed)} AS JSON)", "JSON", "jsonb")
+    return Operand(f"CAST({as_jsonb(changed)} AS JSON)", "JSON", "jsonb", protected=changed)
 
 
 def _elements(value: str) -> str:
@@ -261,7 +264,7 @@ def _elements(value: str) -> str:
 
 def concatenate(call: Call) -> Operand | None:
     """`||`; None unless both operands are documents."""
-    if not all(one.family is Family.JSON or one.type == "" for one in call.operands):
+    if not all(one.family is Family.JSON or one.type == UNTYPED for one in call.operands):
         return None
     is_jsonb = any(one.declared == "jsonb" for one in call.operands)
     if not is_jsonb and any(one.literal is not None and not _known(one) for one in call.operands):

@@ -33,7 +33,7 @@ from ...sql.lexer import significant
 from ...sql.names import name_at
 from ...sql.reader import Reader
 from ...types import Column, quote_identifier
-from .calls import Family, family_of
+from .calls import UNTYPED, Family, family_of
 from .parser import Expressions, blanked
 
 _FUNCTION, _FIELD = "pi", "duckraft_operand_"
@@ -42,6 +42,7 @@ _SHAPES, _LONGEST_TEXT = 4096, 16_384
 _HINTS = {
     Family.JSON: re.compile(r"json|->|#>"),
     Family.ARRAY: re.compile(r"\[|'\{|array|list|regexp_|split"),
+    Family.NUMERIC: re.compile(r"numeric|decimal"),
     Family.ENUM: re.compile(r"enum"),
     Family.DATETIME: re.compile(
         r"date|time|interval|now|age|today|epoch|_(?:year|month|week|day|hour|minute|second)s"
@@ -68,7 +69,7 @@ def ask(context: Context, sql: str, translate: Callable[[str], str]) -> dict[int
         raise
     except Error:
         return {}  # Running the statement reports it, at the right position.
-    return {int(number): "" if kind == '"NULL"' else kind for number, kind in told}
+    return {int(number): UNTYPED if kind == '"NULL"' else kind for number, kind in told}
 
 
 def _as_query(sql: str) -> str:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from ...lazy import dataclass
 from . import arrays, datetimes, enums, json_operators, number_formats, texts
-from .calls import Call, Family, Operand, Rewrite
+from .calls import UNTYPED, Call, Family, Operand, Rewrite
 from .parser import COMPARISONS
 
 
@@ -64,6 +64,15 @@ def _extract_path(call: Call) -> Operand | None:
     return json_operators.extract(replace(call, operator=operator, operands=(document, path)))
 
 
+def _beside_numeric(call: Call) -> str:
+    """An untyped parameter beside a numeric is one. Left open, it would be described as an integer."""
+    return call.with_operands([one.cast("numeric") if one.type == UNTYPED else one for one in call.operands])
+
+
+def _has_open_parameter(call: Call) -> bool:
+    return any(one.type == UNTYPED and one.has_parameter for one in call.operands)
+
+
 def _has_untyped(call: Call) -> bool:
     return any(one.is_untyped and (one.literal is not None or one.has_parameter) for one in call.operands)
 
@@ -83,7 +92,7 @@ def _is_declared(name: str) -> Callable[[Call], bool]:
 def _orders_literal(call: Call) -> bool:
     """Equality with a literal array becomes IN later, which the planner can route by."""
     is_literal = (
-        len(call.operands) == 2 and call.operands[1].type == "" and not call.operands[1].has_parameter
+        len(call.operands) == 2 and call.operands[1].type == UNTYPED and not call.operands[1].has_parameter
     )
     return is_literal and call.detail in ("<", "<=", ">", ">=")
 
@@ -138,6 +147,7 @@ _RULES = (
     Rule(("+",), datetimes.add, _DATETIME, _has_no_number),
     Rule(("-",), datetimes.subtract, _DATETIME, _has_no_number),
     Rule(("*", "/"), datetimes.scale, _DATETIME),
+    Rule(("+", "-", "*", "/"), _beside_numeric, (Family.NUMERIC,), _has_open_parameter),
     Rule(("AT TIME ZONE",), datetimes.at_time_zone),
     Rule(("date_trunc()",), datetimes.truncate, when=lambda call: len(call.operands) == 3, is_addition=True),
     Rule(("to_char()",), number_formats.to_char, is_addition=True),

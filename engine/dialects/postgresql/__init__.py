@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator
 
 from ...sql.classify import StatementKind, classify
+from ...sql.reader import Reader
 from ..additions.words import WORDS
 from ..edits import Edit
 from .calls import CALLS
@@ -75,3 +76,15 @@ def edits(sql: str) -> Iterator[Edit]:
         yield from names(statement)
         yield from quoted(statement)
     yield from statement.edits()
+
+
+def table_edits(sql: str) -> Iterator[Edit]:
+    """Those changes of a CREATE TABLE or ALTER TABLE without which DuckDB refuses it, so that either dialect has them.
+
+    pg_dump writes `CHECK (state IN (…))` as `= ANY (ARRAY[…])`, and a column such as `at` without quotes.
+    """
+    statement = Statement(sql, classify(sql).kind, {"ALL": quantified, "ANY": quantified})
+    has_query = statement.kind is StatementKind.CREATE_TABLE and Reader(sql).find(0, "AS") is not None
+    if statement.kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and not has_query:
+        yield from quoted(statement)
+        yield from statement.edits()

@@ -99,7 +99,11 @@ def _begins_query(lexemes: list[Lexeme], index: int) -> bool:
     before = [one.upper for one in lexemes[max(index - 2, 0) : index]]
     after = [one.upper or one.text for one in lexemes[index + 1 : index + 3]]
     if word == "WITH":
-        is_clause = before[-1:] in (["COLOCATE"], ["START"], ["RESTART"]) or after[:1] == ["("]
+        is_clause = before[-1:] in (["COLOCATE"], ["START"], ["RESTART"]) or after[:1] in (
+            ["("],
+            ["="],
+            ["&&"],
+        )
         return not is_clause and after != ["TIME", "ZONE"]
     if word == "SELECT":
         return True

@@ -6,6 +6,8 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from duckraft.engine.dialects.edits import edited
+from duckraft.engine.dialects.postgresql import table_edits
 from duckraft.engine.sql.lexer import significant
 
 from .alter_table import find_alter_table
@@ -13,15 +15,15 @@ from .copying import CopyIn, CopyOut, find_copy
 from .create_table import find_create_table
 from .cursors import find_close, find_declare, find_fetch
 from .do_block import find_do
-from .dropped_sequence import find_drop_sequence
 from .ending import find_deallocate, find_discard, find_listen
 from .extensions import find_extension
 from .indexes import find_alter_index, find_create_index
+from .sequences import find_drop_sequence, find_rename_sequence
 from .set_config import find_set_config
 from .setting import find_pragma, find_reset, find_set, find_show
 from .signals import find_signal
 from .statement import Statement
-from .substitute_types import find_type
+from .substitute_types import Substitute, find_type, with_substitute_types
 from .temporary_table import find_create_until_commit
 
 if TYPE_CHECKING:
@@ -37,6 +39,19 @@ def _first(*finders: Finder) -> Finder:
     return lambda state, sql: next(filter(None, (finder(state, sql) for finder in finders)), None)
 
 
+def _of_table(finder: Finder) -> Finder:
+    """A finder of CREATE TABLE or ALTER TABLE, for the statement with what DuckDB lacks replaced."""
+
+    def find(state: ClientState, sql: str) -> Found | None:
+        words = [lexeme.upper for lexeme in significant(sql)[:5]]
+        if "TABLE" not in words:
+            return None
+        text = with_substitute_types(state, edited(sql, table_edits(sql)))
+        return finder(state, text) or (None if text == sql else Substitute(state, text, f"{words[0]} TABLE"))
+
+    return find
+
+
 _FINDERS: dict[str, Finder] = {
     "set": find_set,
     "pragma": find_pragma,
@@ -49,10 +64,13 @@ _FINDERS: dict[str, Finder] = {
     "move": find_fetch,
     "close": find_close,
     "create": _first(
-        find_create_until_commit, find_create_table, find_create_index, find_extension, find_type
+        _of_table(_first(find_create_until_commit, find_create_table)),
+        find_create_index,
+        find_extension,
+        find_type,
     ),
     "drop": _first(find_drop_sequence, find_extension, find_type),
-    "alter": _first(find_alter_table, find_alter_index, find_type),
+    "alter": _first(find_rename_sequence, _of_table(find_alter_table), find_alter_index, find_type),
     "comment": find_type,
     "copy": find_copy,
     "listen": find_listen,

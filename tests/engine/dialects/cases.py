@@ -137,11 +137,66 @@ CASES = {
         SELECT id FROM things WHERE (data->>'n')::int = 2
         SELECT data->'o'->>'k', data->>'a', data->'a' FROM things ORDER BY id
     """,
+    "jsonb": """
+        SELECT (data || '{"b": 2.50, "n": [1e2]}')::text, (data - 'o')::text, data ->> 'o' FROM things ORDER BY id
+        SELECT jsonb_set(data, '{o,k}', '0.12345678901234567890123') #>> '{o,k}' FROM things ORDER BY id
+        SELECT jsonb_set(jsonb_set(data #- '{o,k}', '{x}', '1.0'), '{y}', '[]') - 'a' FROM things ORDER BY id
+        SELECT key, value FROM things, jsonb_each_text(data) WHERE id = 1 ORDER BY key
+        SELECT data ->> 'a', count(*) FROM things GROUP BY data ->> 'a' ORDER BY 1
+        SELECT x -> 'n' FROM (VALUES ('{"n": 10}'::jsonb), ('{"n": 9}')) AS t(x) ORDER BY x -> 'n'
+        SELECT id, data['o']['k'], data = '{"n": 2.0, "a": "y"}' FROM things ORDER BY id
+        UPDATE things SET data = data || '{"b": 2}' WHERE id = 3 RETURNING data::text
+        UPDATE things SET data = data - 'b' WHERE data ? 'b' RETURNING id, data
+        SELECT '1'::jsonb - 'a'
+    """,
+    "enums": """
+        CREATE TYPE level AS ENUM ('low', 'ok', 'high')
+        CREATE TABLE alerts (id INTEGER PRIMARY KEY, l level CHECK (l < 'high' OR id > 2), tags TEXT[])
+        INSERT INTO alerts VALUES (1, 'low', '{a}'), (2, 'ok', NULL), (3, 'high', '{}'), (4, NULL, '{NULL}')
+        INSERT INTO alerts VALUES (0, 'high', NULL)
+        SELECT id, l > 'low', l BETWEEN 'ok' AND 'high', greatest(l, 'ok'), l < ANY ('{ok}') FROM alerts ORDER BY id
+        SELECT id FROM alerts ORDER BY coalesce(l, 'ok') DESC, id
+        SELECT min(l), max(l) FROM alerts
+        SELECT id FROM alerts WHERE l = 'unheard'
+        CREATE VIEW pressing AS SELECT id, l AS urgency FROM alerts WHERE l >= 'ok'
+        WITH x AS (SELECT urgency AS u FROM pressing) SELECT count(*) FROM x WHERE u > 'ok'
+        SELECT id FROM alerts a WHERE EXISTS (SELECT 1 FROM (VALUES ('z')) AS b(l) WHERE l > 'low' AND a.l > 'ok')
+        UPDATE alerts SET tags = tags || '{x}' WHERE l > 'low' AND id = 2 RETURNING tags
+        UPDATE alerts SET tags = array_remove(tags, 'a') || current_schema()::text WHERE id = 1 RETURNING tags
+        SELECT id, tags @> '{NULL}', tags::text, tags[id - 3] FROM alerts ORDER BY id
+        DELETE FROM alerts WHERE l > 'low'
+        SELECT id FROM alerts ORDER BY id
+        DROP VIEW pressing
+        DROP TABLE alerts
+        DROP TYPE level
+    """,
+    "operators": r"""
+        SELECT id FROM things WHERE (n, id) > (5, 0) ORDER BY id
+        SELECT timestamptz '2024-01-01 00:00+00' AT TIME ZONE 'UTC+3', ts AT TIME ZONE 'PST' FROM things ORDER BY id
+        SELECT date_trunc('day', timestamptz '2024-03-10 12:00+00', 'America/New_York'), time '10:00' - '09:30'
+        SELECT to_char(d, 'FM990.00'), to_char(n * 1000, '99,999'), to_char(f, '0.9') FROM things ORDER BY id
+        SELECT length('\x00ff'::bytea), 'x' || f, 'x' || interval '-1 mon 1 day' FROM things WHERE id = 4
+        SELECT E'a\nb' ~ '^a.b$', 'é' ~ '^\w$', 'a b' ~ '\bb'
+    """,
+    "settings": """
+        SELECT current_setting('app.unset') FROM things
+        SET app.tenant = 'a'
+        SELECT id, current_setting('app.unset', true) FROM things WHERE name = current_setting('app.tenant')
+        CREATE VIEW mine AS SELECT id FROM things WHERE name = current_setting('App.Tenant', true)
+        BEGIN
+        SET LOCAL app.tenant = 'B'
+        SELECT id FROM mine
+        UPDATE things SET name = current_setting('app.tenant') WHERE name = current_setting('app.tenant') RETURNING id
+        COMMIT
+        SELECT id AS after FROM mine
+        DROP VIEW mine
+    """,
     "names": """
         SELECT count FROM (SELECT count(*) FROM things) AS q
         SELECT max, sum FROM (SELECT max(n), sum(n) FROM things) AS q
         SELECT n/2 AS n, count(*) FROM things GROUP BY n ORDER BY 1, 2
         SELECT upper(name) AS name FROM things ORDER BY name DESC
+        SELECT a.id, a.name, count(b.id) FROM (things a LEFT JOIN things b ON b.n = a.id + 4) GROUP BY a.id ORDER BY 1
     """,
     "definitions": r"""
         CREATE TABLE made (kind VARCHAR(9) CHECK ((kind)::text = ANY ((ARRAY['a'::varchar, 'a_b'::varchar])::text[])))

@@ -31,3 +31,25 @@ def test_a_savepoint_takes_back_cursors_and_settings(client: Client) -> None:
         assert client.say(m.Query(f"FETCH {name}"), m.Query("ROLLBACK TO c")) == "E(34000) ZE C(ROLLBACK) ZT"
     assert client.say(m.Query("SHOW work_mem"), m.Query("COMMIT")) == "T D(7MB) C(SHOW) ZT C(COMMIT) ZI"
     assert client.say(m.Query("SHOW work_mem")) == "T D(7MB) C(SHOW) ZI"
+
+
+def test_a_setting_lets_a_numeric_round(client: Client) -> None:
+    client.say(m.Query("CREATE TABLE rates (rate numeric)"))
+    insert = m.Query("INSERT INTO rates VALUES (0.66666666666666666667) RETURNING rate")
+    assert "E(22003)" in client.say(insert)
+    client.say(m.Query("SET round_numeric = on"))
+    assert "D(0.6666666667)" in client.say(insert)
+
+
+def test_intervals_have_the_clients_style(client: Client) -> None:
+    query = m.Query("SELECT interval '14 months -3 days 04:05:06.7'")
+    assert "D(1 year 2 mons -3 days +04:05:06.7)" in client.say(query)
+    client.say(m.Query("SET intervalstyle = iso_8601"))
+    assert "D(P1Y2M-3DT4H5M6.7S)" in client.say(query)
+    assert "D({PT0S,PT-1M-0.5S})" in client.say(m.Query("SELECT [interval '0', interval '-60.5 seconds']"))
+
+
+def test_a_parameter_beside_a_numeric_takes_a_fraction(client: Client) -> None:
+    client.say(m.Query("SET dialect = postgresql"))
+    parse = m.Parse("", "SELECT n + $1 FROM (SELECT 1::numeric(8,2) AS n)", ())
+    assert "D(2.5)" in client.say(parse, m.Bind("", "", (), (b"1.5",), ()), m.Execute("", 0), m.Sync())

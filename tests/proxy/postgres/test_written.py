@@ -12,6 +12,7 @@ from duckraft.engine.errors import DataError, Error
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.sql.classify import StatementKind, classify
+from duckraft.proxy.postgres.state import ClientState
 from duckraft.proxy.postgres.written import KnownTexts, with_digits, written
 
 pytestmark = pytest.mark.sql("embedded", "distributed")
@@ -131,11 +132,12 @@ def test_a_known_text_is_looked_at_again_when_definitions_change(session: Sessio
     texts, sql = KnownTexts(), "INSERT INTO short (a) VALUES ($1)"
     session.execute("CREATE TABLE short (a VARCHAR(1))")
     kind = classify(sql).kind
-    first = texts.written(session, sql, kind)
+    state = ClientState(session.database, lambda: session)
+    first = texts.written(state, sql, kind)
     assert first is not None
-    assert texts.written(session, sql, kind) is first
+    assert texts.written(state, sql, kind) is first
     session.execute("ALTER TABLE short ALTER a TYPE TEXT")
-    assert texts.written(session, sql, kind) is None
+    assert texts.written(state, sql, kind) is None
     session.execute("DROP TABLE short")
 
 

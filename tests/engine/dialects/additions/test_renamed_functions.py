@@ -72,7 +72,7 @@ def test_a_template_can_be_a_parameter(ask: Asking) -> None:
 @pytest.mark.parametrize(
     ("call", "hint"),
     [
-        ("to_char(12.5, 'FM999,990.00')", "writes a number"),
+        ("to_char(12.5, 'L999D99')", "writes a number"),
         ("to_char(now(), 'Month')", "FMMonth"),
         ("to_char(now(), lower('YYYY'))", "into the statement"),
         ("to_date('1/2/24', 'DD/MM/YY')", "strptime"),

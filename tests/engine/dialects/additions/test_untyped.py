@@ -87,4 +87,4 @@ def test_a_default_that_is_set_later_is_read_as_its_column_asks(photos: Asking) 
     photos("INSERT INTO photos (id) VALUES (1)")
     assert photos("SELECT raw, tags FROM photos") == [(b"AB", [])]
     defaults = "SELECT column_default FROM information_schema.columns WHERE column_name = 'tags'"
-    assert ("'{}'",) in photos(defaults)
+    assert ("'{}'::text[]",) in photos(defaults)

@@ -150,7 +150,7 @@ def test_a_setting_fails_in_a_transaction_that_has_failed(client: Client) -> Non
         ("SET client_encoding = 'LATIN1'", "22023"),
         ("SET standard_conforming_strings = off", "0A000"),
         ("SET bytea_output = escape", "0A000"),
-        ("SET IntervalStyle = iso_8601", "0A000"),
+        ("SET IntervalStyle = sql_standard", "0A000"),
         ("SET server_version = '17'", "55P02"),
         ("SHOW my.unknown", "42704"),
         ("SET jit off", "42601"),
@@ -291,3 +291,18 @@ def test_the_tags_of_changes_have_their_counts(client: Client) -> None:
     assert client.tag("UPDATE t SET a = 4 WHERE a < 3") == "UPDATE 2"
     assert client.tag("DELETE FROM t WHERE a = 4") == "DELETE 2"
     assert client.tag("TRUNCATE t") == "TRUNCATE TABLE"
+
+
+def test_a_value_may_be_an_escape_string(client: Client) -> None:
+    client.run(r"SET application_name = E'it\'s'")
+    assert client.value("SHOW application_name") == "it's"
+
+
+def test_set_config_sets_what_it_reports(client: Client) -> None:
+    assert client.value("SELECT set_config('threads', '1', false)") == "1"
+    assert client.value("SELECT value FROM duckdb_settings() WHERE name = 'threads'") == "1"
+    assert client.rows("SELECT set_config('a.b', upper(x), false) FROM (VALUES ('c')) AS t(x)") == [("C",)]
+    assert client.rows("SELECT set_config('a.b', 'never', false) WHERE false") == []
+    assert client.value("SHOW a.b") == "C"
+    assert client.error("SELECT set_config('nothing', '1', false)").sqlstate == "42704"
+    assert client.error("SELECT set_config('a.b', 'd', false), 1").sqlstate == "0A000"

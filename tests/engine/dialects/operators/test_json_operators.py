@@ -73,10 +73,30 @@ def test_what_is_too_deep_is_an_error_unless_its_value_is_known(ask: Asking) -> 
     sql, part = "SELECT data @> $1::jsonb FROM docs WHERE id = 1", '{"b": [{"c": "x"}]}'
     with pytest.raises(Error, match="nest too deep"):
         ask(sql, part)
-    assert ask.session.execute(translated(ask.session.context, sql, [part]), [part]).fetchall() == [(True,)]
+    assert ask.session.execute(
+        translated(ask.session.context, sql, values={"1": part}), [part]
+    ).fetchall() == [(True,)]
 
 
 def test_an_assignment_is_no_comparison(ask: Asking) -> None:
     sql = "UPDATE docs SET data = '[]'::jsonb, tags = NULL WHERE data = '0'::jsonb"
     assert translated(ask.session.context, sql).startswith("UPDATE docs SET data = '[]'::JSON, tags = NULL")
     assert ask(sql) == []
+
+
+_FROM = """FROM (SELECT '{"a": {"b c": [1, {"d": "x"}]}}'::jsonb AS j) AS t"""
+
+
+@pytest.mark.parametrize(
+    ("item", "value"),
+    [
+        ("""(t.j #> '{a,"b c",0}') = '1'::jsonb""", True),
+        ("j #>> '{a, b c}'", '[1,{"d":"x"}]'),
+        ("""t."j"::json #>> '{a,"b c",-1,d}' || '!'""", "x!"),
+        ("""j #> '{a,"b c",1}' #>> '{d}'""", "x"),
+        ("""j->'a' #>> '{"b c",1,d}'""", "x"),
+        ("""(struct_pack(v := j)).v #>> '{a,"b c",1,d}'""", "x"),
+    ],
+)
+def test_a_path_leads_to_a_value(ask: Asking, item: str, value: object) -> None:
+    assert ask(f"SELECT {item} {_FROM}") == [(value,)]

@@ -1,4 +1,4 @@
-"""DROP SEQUENCE drops no table."""
+"""DROP SEQUENCE drops no table, and a sequence can be renamed."""
 
 from __future__ import annotations
 
@@ -20,4 +20,17 @@ def test_one_that_is_only_owned_goes(client: Client) -> None:
     client.run("CREATE TABLE a (id SERIAL)")
     client.run("ALTER TABLE a ALTER id DROP DEFAULT")
     client.run("DROP SEQUENCE a_id_seq")
+    assert client.value("SELECT count(*) FROM duckdb_sequences()") == 0
+
+
+def test_a_renamed_one_goes_on_and_stays_with_its_table(client: Client) -> None:
+    client.run("CREATE TABLE a (id INT GENERATED ALWAYS AS IDENTITY (START WITH 10 INCREMENT BY 5))")
+    client.run("INSERT INTO a DEFAULT VALUES")
+    client.run("ALTER TABLE public.a_id_seq RENAME TO b")
+    client.run("ALTER SEQUENCE b RENAME TO c")
+    for expected in (15, 20):
+        assert client.value("INSERT INTO a DEFAULT VALUES RETURNING id") == expected
+    assert client.error("INSERT INTO a VALUES (1)").sqlstate == "428C9"
+    assert client.rows("SELECT sequence_name FROM duckdb_sequences()") == [("c",)]
+    client.run("DROP TABLE a")
     assert client.value("SELECT count(*) FROM duckdb_sequences()") == 0

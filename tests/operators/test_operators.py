@@ -1,0 +1,19 @@
+"""No operator gives another result than in a real PostgreSQL. `python -m tests.operators` tries more operands."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from .comparison import Report, compare, expressions, servers
+
+
+@pytest.mark.slow
+def test_a_sample_of_the_operators_differs_nowhere() -> None:
+    report = Report()
+    with servers() as connections:
+        for expression in random.sample(expressions(connections[0]), 40):
+            compare(connections, expression, report, every=16)
+    assert report.details["different"] == []
+    assert sum(count for (_, outcome), count in report.counts.items() if outcome == "equal") > 1000
