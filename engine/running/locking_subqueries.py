@@ -134,6 +134,13 @@ def _literal(value: object, column: Column) -> str:
 
 def _common_before(reader: Reader, opening: int) -> str:
     """The queries of the statement's WITH clause that a subquery can read."""
+    for at in range(1, opening):
+        is_inner = reader.word(at) == "WITH" and reader.symbol(at - 1) == "("
+        if is_inner and opening < (reader.closing(at - 1) or 0):
+            raise NotSupportedError(
+                "a subquery that locks rows cannot be inside of a nested WITH query",
+                hint="Move that WITH clause to the beginning of the statement.",
+            )
     if reader.word(0) != "WITH":
         return ""
     end = reader.find(1, "SELECT", *CHANGES) or reader.end

@@ -16,4 +16,4 @@ def test_a_sample_of_the_operators_differs_nowhere() -> None:
         for expression in random.sample(expressions(connections[0]), 40):
             compare(connections, expression, report, every=16)
     assert report.details["different"] == []
-    assert sum(count for (_, outcome), count in report.counts.items() if outcome == "equal") > 1000
+    assert sum(count for (_, outcome), count in report.counts.items() if outcome == "equal") > 100

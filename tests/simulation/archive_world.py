@@ -190,7 +190,7 @@ class Store:
         self._travel()
         return self._objects.get(key)
 
-    def names(self, folder: str, after: str) -> list[str]:
+    def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:
         self._travel()
         inside = (key.removeprefix(f"{folder}/") for key in self._objects if key.startswith(f"{folder}/"))
         found = [name for key in inside if (name := key.partition("/")[0]) > after]

@@ -40,6 +40,7 @@ from ...sql.search_path import SearchPath
 from ...types import quote_identifier, quote_string
 from ..edits import Edit, commas, edited, folded_at, text_at
 from ..naming import aliases, named
+from ..operands import behind_type
 from . import bytea
 from .arrays import arrays, as_list
 from .forms import fields, forms, functions_in_from, of_vector
@@ -317,6 +318,10 @@ def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, No
     if closing is None or last + 2 >= closing:
         return last + 1
     name = lexemes[last + 2]
+    end = behind_type(lexemes, last + 4) if text_at(lexemes, last + 3) == "::" else last + 3
+    if text_at(lexemes, end) not in (",", ")"):
+        yield Edit(lexemes[first].start, lexemes[last].end, f"{SCHEMA}.setting")
+        return last + 1
     value = SETTINGS.get(name.text.strip("'").lower())
     if name.kind is Kind.STRING and value is not None:
         yield Edit(lexemes[first].start, lexemes[closing].end, quote_string(value))

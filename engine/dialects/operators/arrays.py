@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+
+from ...sql.declared_types import NUMERIC
 from ..array_literals import array_items, listed
 from .calls import UNKNOWN, UNTYPED, Call, Family, Operand
 
@@ -10,6 +13,9 @@ def as_array(operand: Operand, kind: str) -> Operand:
     """An untyped operand as an array of this type; any other as it is."""
     if not operand.is_untyped:
         return operand
+    kind = re.sub(
+        r"^DECIMAL(?:\(\d+,\d\))?(?=\[)", NUMERIC, kind
+    )  # The other side's scale would round the elements.
     items = None if operand.literal is None else array_items(operand.literal)
     return operand.written(f"CAST({operand.sql if items is None else listed(items)} AS {kind})", kind)
 

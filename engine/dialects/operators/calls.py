@@ -101,7 +101,7 @@ class Call:
 
     operator, detail, clause: as in `parser.Node`. with_operands: the text as the user wrote it, with other operands.
     is_postgresql: the session has that dialect. is_stored: it is part of a table or index definition, where DuckDB
-    allows no lambda. has_alias: a name follows it.
+    allows no lambda. is_write: it is part of DML. has_alias: a name follows it.
     """
 
     operator: str
@@ -112,6 +112,7 @@ class Call:
     with_operands: Callable[[Sequence[Operand]], str]
     is_postgresql: bool
     is_stored: bool
+    is_write: bool
     has_alias: bool
 
     def let(self, operands: Sequence[Operand], write: Callable[..., str], name: str = "__operands") -> str:
@@ -127,7 +128,8 @@ class Call:
         if self.is_stored or (all(one.is_simple for one in operands) and not hides_parameter):
             return f"({inline})"
         fields = ", ".join(f"'v{number}': ({one.sql})" for number, one in enumerate(operands))
-        return bind(f"{{{fields}}}", name, write(*(f"{name}.v{number}" for number in range(len(operands)))))
+        body = write(*(f"{name}.v{number}" for number in range(len(operands))))
+        return f"({bind(f'{{{fields}}}', name, body)})"
 
 
 Rewrite = Callable[[Call], Operand | str | None]

@@ -66,7 +66,7 @@ def subtract(call: Call) -> str:
             (left, right), f"if(isinf({{0}})::INT8 + isinf({{1}})::INT8 > 0, {refusal}, {{0}} - {{1}})".format
         )
     if kinds == {"TIME"}:
-        return f"((DATE '2000-01-01' + {left.sql}) - (DATE '2000-01-01' + {right.sql}))"
+        return f"to_microseconds(epoch_us({left.sql}) - epoch_us({right.sql}))"
     if _ZONED in kinds and all(kind and kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
         # The elapsed time. DuckDB subtracts local days, which are not all 24 hours long.
         return f"(timezone('UTC', {left.cast(_ZONED).sql}) - timezone('UTC', {right.cast(_ZONED).sql}))"

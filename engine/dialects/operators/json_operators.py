@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from ...errors import NotSupportedError
 from ...types import quote_string
 from ..array_literals import array_items
 from . import json_values
@@ -229,6 +230,14 @@ def compare(call: Call) -> Operand | str | None:
     """Comparisons, IN and IS DISTINCT FROM."""
     if not all(map(_is_document, call.operands)):
         return None
+    value, *others = call.operands
+    if value.is_untyped and any(one.is_untyped for one in others):
+        # PostgreSQL compares the two untyped ones as text, which nobody means.
+        raise NotSupportedError(
+            f"{call.operator} with an untyped value on both sides and jsonb is not supported",
+            position=call.position,
+            hint="Cast the value to jsonb.",
+        )
     operands = [_document(one) for one in call.operands]
     if call.operator in ("<", "<=", ">", ">="):
         return _tested(call, operands, lambda left, right: json_values.compared(left, call.operator, right))

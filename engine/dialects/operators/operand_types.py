@@ -33,12 +33,16 @@ from ...sql.lexer import significant
 from ...sql.names import name_at
 from ...sql.reader import Reader
 from ...types import Column, quote_identifier
-from .calls import UNTYPED, Family, family_of
-from .parser import Expressions, blanked
+from .calls import UNTYPED, Family, Operand, family_of
+from .parser import Expressions, blanked, number_class
 
 _FUNCTION, _FIELD = "pi", "duckraft_operand_"
 _TOLD = re.compile(rf"{_FIELD}(\d+) (.*?)(?=, {_FIELD}|\)\)'[.] You might)", re.DOTALL)
 _SHAPES, _LONGEST_TEXT = 4096, 16_384
+_TYPED_BY_STRING = re.compile(
+    r"(?i)(?:\bread_\w+|\bquery\w*|from_json|struct_extract)\s*\(|\b(?:from|join)\s*'"
+)
+"""What makes the type of a column depend on a string, which a shape leaves out."""
 _HINTS = {
     Family.JSON: re.compile(r"json|->|#>"),
     Family.ARRAY: re.compile(r"\[|'\{|array|list|regexp_|split"),
@@ -58,18 +62,20 @@ def probe(operands: Iterable[tuple[int, str]]) -> str:
     return f"{_FUNCTION}(struct_pack({fields}))"
 
 
-def ask(context: Context, sql: str, translate: Callable[[str], str]) -> dict[int, str]:
-    """The types in the first probe that the binder reaches, by number; none if it reaches none."""
-    if any(lexeme.text.lower() in relations() for lexeme in significant(sql)):
-        return {}  # PostgreSQL's catalog has its own translation, and clients send long queries about it.
+def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[dict[int, str], str]:
+    """The types in the first probe that the binder reaches, by number; or none, and what it objects to instead."""
     try:
-        errors = binder_errors(context, context.to_bind(translate(_as_query(sql))))
-        told = next((found for message in errors if (found := _TOLD.findall(message))), [])
+        errors = [
+            message
+            for message in binder_errors(context, context.to_bind(translate(_as_query(sql))))
+            if message
+        ]
     except QueryCanceledError:
         raise
-    except Error:
-        return {}  # Running the statement reports it, at the right position.
-    return {int(number): UNTYPED if kind == '"NULL"' else kind for number, kind in told}
+    except Error as error:
+        return {}, error.message  # Running the statement reports it, at the right position.
+    told = next((found for message in errors if (found := _TOLD.findall(message))), [])
+    return {int(number): UNTYPED if kind == '"NULL"' else kind for number, kind in told}, "".join(errors[:1])
 
 
 def _as_query(sql: str) -> str:
@@ -151,11 +157,19 @@ class _Known:
 
 def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
     """That of a statement whose parameters have these types."""
-    if len(sql) > _LONGEST_TEXT or _names_own(context, sql):
+    if len(sql) > _LONGEST_TEXT or _names_own(context, sql) or _TYPED_BY_STRING.search(sql):
         return Shape(lambda _: None)
     found = lately(sql)
     text = " ".join(map(blanked, significant(sql))) if found is None else found[0]
-    key = (text, context.dialect, context.search_path, context.gateway.catalog.version, *types.items())
+    numbers = () if found is None else tuple(number_class(one) for one in found[1] if one[0] != "'")
+    key = (
+        text,
+        numbers,
+        context.dialect,
+        context.search_path,
+        context.gateway.catalog.version,
+        *types.items(),
+    )
     known = context.gateway.shared(_Known)
     return known.shapes.get(key) or Shape(lambda shape: known.remember(key, shape))
 
@@ -170,6 +184,7 @@ class Names:
 
     def __init__(self, context: Context, expressions: Expressions) -> None:
         self._context = context
+        self._expressions = expressions
         self._sql = expressions.sql
         self._names = [lexeme.identifier.lower() for lexeme in expressions.lexemes]
         self._named = frozenset(self._names)
@@ -184,23 +199,62 @@ class Names:
         return [table for table in self._catalog.listed_tables() if table.name.lower() in self._named]
 
     @cached_property
+    def _has_others(self) -> bool:
+        """Whether it may name a view, a type, a macro or something temporary."""
+        definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
+        return _names_own(self._context, self._sql) or any(
+            one.name.lower() in self._named for one in definitions
+        )
+
+    @property
+    def is_only_about_catalog(self) -> bool:
+        """Whether it reads PostgreSQL's catalog alone, which has its own translation. Such queries are long."""
+        return not self._named.isdisjoint(relations()) and not self._tables and not self._has_others
+
+    @cached_property
     def families(self) -> set[Family]:
         """Those that its values may belong to; too many rather than too few."""
-        definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
-        if _names_own(self._context, self._sql) or any(
-            one.name.lower() in self._named for one in definitions
-        ):
+        if self._has_others:
             return set(Family)
         folded = self._sql.lower()
         hinted = {family for family, hint in _HINTS.items() if hint.search(folded)}
         kinds = {one.type for table in self._tables for one in table.columns}
         return hinted | {family_of(one) for kind in kinds for one in (kind, kind.removesuffix("[]"))}
 
-    def column(self, qualifier: str, name: str) -> tuple[str, bool]:
-        """The declared type of the columns that a name may mean, if they agree; and whether one of them is a key."""
-        found = self._columns.get((qualifier.lower(), name.lower()), [])
+    def column(self, qualifier: str, name: str) -> Operand:
+        """What is certain of the column that a name means, if that is one of a table; its SQL is left empty.
+
+        A type is given only if no rule is about it, which spares most probes.
+        """
+        qualifier, name = qualifier.lower(), name.lower()
+        columns, queries = self._aliases
+        is_open = qualifier in queries if qualifier else name in columns or self._has_hidden_columns
+        found = [] if is_open else self._columns.get((qualifier, name), [])
+        kinds = {column.type for column, _ in found}
         declared = {column.declared or ("json" if column.type == "JSON" else "") for column, _ in found}
-        return declared.pop() if len(declared) == 1 else "", any(is_key for _, is_key in found)
+        is_plain = len(kinds) == 1 and family_of(min(kinds)) is Family.OTHER
+        return Operand(
+            "",
+            min(kinds) if is_plain else None,
+            min(declared) if len(declared) == 1 else "",
+            any(key for _, key in found),
+            is_simple=True,
+        )
+
+    @cached_property
+    def _aliases(self) -> tuple[set[str], set[str]]:
+        return self._expressions.aliases()
+
+    @cached_property
+    def _has_hidden_columns(self) -> bool:
+        """Whether it may read a view or the like, whose columns could have any name."""
+        views = (one.name.lower() for one in self._catalog.definitions if one.kind in ("VIEW", "MACRO TABLE"))
+        functions = (
+            node
+            for node in self._expressions.nodes
+            if node.operator.endswith("()") and node.clause in ("FROM", "JOIN")
+        )
+        return _names_own(self._context, self._sql) or not self._named.isdisjoint(views) or any(functions)
 
     @cached_property
     def _columns(self) -> dict[tuple[str, str], list[tuple[Column, bool]]]:
@@ -209,6 +263,8 @@ class Names:
         words = [word for word in self._names if word != "as"]
         for table in self._tables:
             name = table.name.lower()
+            if name in self._context.temporaries or name in self._aliases[1]:
+                continue
             keys = {key.lower() for key in (*table.primary_key, *(one.name for one in table.strategy.key))}
             for qualifier in {"", name, *(alias for word, alias in pairwise(words) if word == name)}:
                 for column in table.columns:

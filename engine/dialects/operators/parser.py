@@ -37,10 +37,12 @@ _KEYWORDS = frozenset(
     """.split()  # noqa: SIM905
 )
 _NO_ALIASES = (_KEYWORDS - {"AS"}) | {"LEFT", "RIGHT", "FULL", "INNER", "CROSS", "NATURAL", "WINDOW", "FETCH"}
-_BEFORE_PARAMETERS = frozenset({"INTERVAL", "FIRST", "NEXT", "ROWS", "RANGE", "GROUPS", "SAMPLE"})
+_FRAMES = frozenset({"ROWS", "RANGE", "GROUPS"})
+_BEFORE_PARAMETERS = _FRAMES | {"INTERVAL", "FIRST", "NEXT", "SAMPLE"}
 """Words after which `?` is a parameter, although they could be column names."""
 _QUERIES = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE"})
 _CLAUSES = frozenset({"SELECT", "FROM", "JOIN", "ON", "WHERE", "SET", "HAVING", "RETURNING", "WHEN", "LIMIT"})
+_TESTS = frozenset({"NULL", "TRUE", "FALSE", "UNKNOWN"})
 _UNITS = frozenset({"YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"})
 _CLOSING = {"(": ")", "[": "]", "{": "}", "CASE": "END"}
 
@@ -96,6 +98,33 @@ class Expressions:
         """Whether a name follows an item of FROM."""
         is_name = node.last < len(self.words) and self.lexemes[node.last].kind in (Kind.WORD, Kind.QUOTED)
         return is_name and self.words[node.last] not in _NO_ALIASES
+
+    def aliases(self) -> tuple[set[str], set[str]]:
+        """The names that the statement may give to columns and to queries, in lower case; rather too many."""
+        columns: set[str] = set()
+        queries: set[str] = set()
+        for node in self.nodes:
+            if node.operator != "NAME" and not (node.operator.endswith("()") and node.operator != "()"):
+                continue
+            name = self.lexemes[node.first].identifier.lower()
+            before = node.first - 1 - (self.word(node.first - 1) == "AS")
+            is_alias = before < node.first - 1 or self._ends_operand(before)
+            is_common = self.word(node.last) == "AS" and self.word(node.last + 1) in (
+                "(",
+                "NOT",
+                "MATERIALIZED",
+            )
+            if is_alias or node.operator != "NAME":  # A column is named after its function, too.
+                columns.add(name)
+            if is_common or (is_alias and (self.word(before) == ")" or node.operator != "NAME")):
+                queries.add(name)
+                columns.update(self.lexemes[one.first].identifier.lower() for one in node.operands)
+        return columns, queries
+
+    def _ends_operand(self, index: int) -> bool:
+        word = self.word(index)
+        is_symbol = index < 0 or self.lexemes[index].kind is Kind.SYMBOL
+        return word in (")", "]", "END") or not (is_symbol or word in _KEYWORDS or word in _QUERIES)
 
     @property
     def defines_table(self) -> bool:
@@ -159,6 +188,10 @@ class Expressions:
         """The longest expression at `index` whose operators bind tighter than `weakest`."""
         left = self._operand(index, end)
         while left is not None and left.last < end:
+            at = left.last + 1 + (self.word(left.last + 1) == "NOT")
+            if self.words[left.last] == "IS" and self.word(at) in _TESTS and weakest < _IS:
+                left = self._node("", left.first, at + 1, [left])
+                continue
             operator, start = self._operator(left.last)
             precedence = _PRECEDENCE.get(operator, _OTHER)
             whole = self._binary(left, operator, start, end) if operator and precedence > weakest else None
@@ -179,6 +212,8 @@ class Expressions:
             return self.words[closing - 1], closing + 1
         if word != "=>" and _OPERATOR_CHARACTERS.issuperset(word):
             return word, index + 1
+        if word == "BETWEEN" and self.word(index - 1) in _FRAMES:
+            return "", index
         index += word == "NOT"
         for count in (1, 3, 4):
             if (words := " ".join(self.words[index : index + count])) in _PRECEDENCE:
@@ -188,7 +223,7 @@ class Expressions:
     def _binary(self, left: Node, operator: str, start: int, end: int) -> Node | None:
         if self.word(start) in ("ANY", "SOME", "ALL") or operator == "IN":
             opening = start + (operator != "IN")
-            if opening not in self._groups:
+            if opening not in self._groups or self.word(left.first - 2) == "POSITION":
                 return None
             items, others = self._items(opening)
             last = self._groups[opening][0] + 1
@@ -332,8 +367,15 @@ class Expressions:
 
 
 def blanked(lexeme: Lexeme) -> str:
-    """The same text for all strings, one for all numbers; a word in upper case; any other lexeme as it is."""
-    return {Kind.STRING: "''", Kind.NUMBER: "0"}.get(lexeme.kind) or lexeme.upper or lexeme.text
+    """The same text for literals of one type; a word in upper case; any other lexeme as it is."""
+    if lexeme.kind is Kind.NUMBER:
+        return number_class(lexeme.text)
+    return "''" if lexeme.kind is Kind.STRING else lexeme.upper or lexeme.text
+
+
+def number_class(text: str) -> str:
+    """The same text for integers of one width, and for all other numbers."""
+    return "0" * (1 + (len(text) > 9) + (len(text) > 18)) if text.isdecimal() else "0.0"
 
 
 def _without_signs(lexeme: Lexeme) -> list[Lexeme]:

@@ -7,17 +7,20 @@ Leaves to others: the rest of the dialect, which is applied to the result.
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from ...errors import ProgrammingError
 from ...running.context import Context
 from ...sql.classify import StatementKind, classify
 from ...sql.dialect import Dialect
 from ...sql.lexer import Kind, significant
+from ...storage import interruption
 from ..naming import named
 from .calls import UNKNOWN, UNTYPED, Call, Operand
+from .json_operators import unspelled
 from .operand_types import Names, Shape, ask, probe, shape_of
 from .parser import Expressions, Node
 from .rules import RULES, Rule
@@ -37,7 +40,11 @@ _CAST_TYPES = {
     "JSONB": ("JSON", "jsonb"),
     "TEXT": ("VARCHAR", ""),
     "VARCHAR": ("VARCHAR", ""),
+    **{name: (kind, "") for name, kind in (("INT", "INTEGER"), ("INT4", "INTEGER"), ("INT8", "BIGINT"))},
+    **{name: (name, "") for name in ("INTEGER", "BIGINT", "SMALLINT", "BOOLEAN", "UUID")},
 }
+_MOST_BOUND = 5_000_000
+"""Characters that are bound for one statement: about ten seconds."""
 _GIVES_JSON = re.compile(r"(?:json_\w+|\w*to_json)\(\)")
 _REPEATABLE = frozenset({"()", "SIGN", "CAST", "LITERAL", "ARRAY", "+", "-", "*"})
 
@@ -64,20 +71,49 @@ def with_operators(
         shape.keep(is_plain=True)
         return sql
     statement = _Statement(context, Expressions(sql), shape, types, values)
-    text = statement.rewritten(with_probes=True)
-    is_complete = True
-    while statement.probed:
-        found = ask(context, statement.rewritten(with_probes=True, with_nulls=True), translate)
-        is_complete = bool(found)
-        shape.types.update((statement.probed[number], kind) for number, kind in found.items())
-        text = statement.rewritten(with_probes=is_complete)
-    if is_complete:
+    if not statement.pending() or _find_types(statement, shape, partial(ask, context, translate=translate)):
         shape.keep(is_plain=not statement.has_rules)
-    return text
+    return statement.text()
+
+
+def _find_types(
+    statement: _Statement, shape: Shape, ask: Callable[[str], tuple[dict[int, str], str]]
+) -> bool:
+    """Put the types of the pending operands into the shape; whether all were found. Raises errors.Error."""
+    if statement.names.is_only_about_catalog:
+        return False
+    budget = _MOST_BOUND
+
+    def learn(only: str | None) -> tuple[bool, str]:
+        nonlocal budget
+        text = statement.probing(only)
+        budget -= len(text)
+        if budget < 0:
+            raise ProgrammingError(
+                "statement is too complex: finding the types of its operands takes too long",
+                sqlstate="54001",
+                hint="Split it, or cast the operands of its operators.",
+            )
+        interruption.go_on()
+        found, objection = ask(text)
+        shape.types.update((statement.probed[number], kind) for number, kind in found.items())
+        return bool(found), objection
+
+    while pending := statement.pending():
+        is_found, objection = learn(None)
+        # If the objection is to one of the probes, not to the statement, the others must still be typed.
+        if not is_found and (
+            (objection and objection == learn("")[1]) or not any(learn(key)[0] for key in pending)
+        ):
+            return False
+    return True
 
 
 class _Statement:
-    """probed: the keys of the operands whose types the last pass has asked for. has_rules: it has applied a rule."""
+    """Translates a statement with the types that its shape has so far.
+
+    probed: the keys of the operands in the probes of the last pass. has_rules: a rule was applied.
+    """
 
     def __init__(
         self,
@@ -91,7 +127,7 @@ class _Statement:
         self._shape = shape
         self._types = types
         self._values = values
-        self._names = Names(context, expressions)
+        self.names = Names(context, expressions)
         self._is_postgresql = context.dialect is Dialect.POSTGRESQL
         self._is_stored = expressions.defines_table
         marks = sorted(
@@ -100,20 +136,34 @@ class _Statement:
             if node.operator == "VALUE" and expressions.words[node.first] == "?"
         )
         self._numbers = {index: str(number) for number, index in enumerate(marks, start=1)}
-        extractions = (
-            node for node in expressions.nodes if node.operator in ("->", "->>", "#>", "#>>", "[]")
-        )
-        self._uses = Counter(map(self._words, extractions)) if "GROUP" in expressions.words else Counter()
+        self._spellings: dict[tuple[str, ...], list[tuple[str, ...]]] = defaultdict(list)
+        for node in expressions.nodes if "GROUP" in expressions.words else ():
+            if node.operator in ("->", "->>", "#>", "#>>", "[]"):
+                self._spellings[self._unqualified(node)].append(self._words(node))
         self._aliases = dict(named(significant(expressions.sql)))
         self._done: dict[Node, Operand] = {}
         self._changed: set[Node] = set()
-        self._with_probes = self._with_nulls = False
+        self._only: str | None = None
+        self._with_nulls = False
+        self._written = expressions.sql
         self.probed: list[str] = []
         self.has_rules = False
 
-    def rewritten(self, *, with_probes: bool, with_nulls: bool = False) -> str:
-        """The text. A call whose types are not known yet is a probe, or else gets UNKNOWN for them."""
-        self._with_probes, self._with_nulls = with_probes, with_nulls
+    def pending(self) -> list[str]:
+        """The keys of the operands whose types are still needed."""
+        self._written = self._rewritten(None, with_nulls=False)
+        return list(dict.fromkeys(self.probed))
+
+    def probing(self, only: str | None) -> str:
+        """The text to bind. only: the key of the one operand that is probed; None for all that are pending."""
+        return self._rewritten(only, with_nulls=True)
+
+    def text(self) -> str:
+        """The translation, in which operands without a type are UNKNOWN."""
+        return self._rewritten("", with_nulls=False) if self.probed or self._with_nulls else self._written
+
+    def _rewritten(self, only: str | None, *, with_nulls: bool) -> str:
+        self._only, self._with_nulls = only, with_nulls
         self._done, self._changed, self.probed = {}, set(), []
         for node in self._expressions.nodes:
             self._done[node] = self._translated(node)
@@ -142,12 +192,28 @@ class _Statement:
         result = self._by_rules(node, operands) if node.operator in RULES else None
         if isinstance(result, str):
             result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
-        if result is not None and result.extraction is not None and self._uses[self._words(node)] > 1:
-            result = replace(result, extraction=None)  # It has to stay the expression that is grouped by.
+        if result is not None and result.extraction is not None:
+            result = self._as_grouped(node, result)
         result = replace(result or plain, has_parameter=plain.has_parameter)
         if result.sql != plain.sql or not self._changed.isdisjoint(node.children):
             self._changed.add(node)
         return result
+
+    def _as_grouped(self, node: Node, value: Operand) -> Operand:
+        """A JSON value that may be grouped by must have one translation, which DuckDB can match wherever it stands."""
+        spellings = self._spellings.get(self._unqualified(node), [])
+        if len(set(spellings)) > 1:
+            return unspelled(value)  # DuckDB resolves no names in a call with a lambda before it compares.
+        return replace(value, extraction=None) if len(spellings) > 1 else value
+
+    def _unqualified(self, node: Node) -> tuple[str, ...]:
+        expressions = self._expressions
+        kept = (
+            at
+            for at in range(node.first, node.last)
+            if "." not in (expressions.word(at), expressions.word(at + 1))
+        )
+        return tuple(expressions.lexemes[at].identifier.lower() for at in kept)
 
     def _as_written(self, node: Node, operands: tuple[Operand, ...]) -> Operand:
         """The expression without a rule, with what its text says about its type."""
@@ -159,8 +225,7 @@ class _Statement:
                 "",
                 *(one.identifier for one in self._expressions.lexemes[node.first : node.last : 2]),
             )
-            declared, is_key = self._names.column(qualifier, name)
-            return Operand(text, None, declared, is_key, is_simple=True)
+            return replace(self.names.column(qualifier, name), sql=text)
         whole = Operand(
             text,
             declared="json" if _GIVES_JSON.fullmatch(node.operator) else "",
@@ -214,6 +279,7 @@ class _Statement:
             partial(self._with_operands, node),
             self._is_postgresql,
             self._is_stored,
+            expressions.word(0) in ("INSERT", "UPDATE", "DELETE", "MERGE"),
             expressions.has_alias(node),
         )
         rules = [rule for rule in RULES[node.operator] if self._may_apply(rule, call)]
@@ -238,13 +304,14 @@ class _Statement:
         if not (self._is_postgresql or rule.is_addition) or not rule.when(call):
             return False
         is_seen = any(one.family in rule.families for one in call.operands)
-        return not rule.families or is_seen or not self._names.families.isdisjoint(rule.families)
+        is_open = any(one.type is None for one in call.operands)
+        return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
 
     def _typed(self, node: Node) -> Operand:
         operand = self._done[node]
         if operand.type is not None:
             return operand
-        kind = self._shape.types.get(self._key(node), None if self._with_probes else UNKNOWN)
+        kind = self._shape.types.get(key := self._key(node), None if self._only in (None, key) else UNKNOWN)
         if kind == "JSON":
             return replace(operand, type=kind, declared="json" if operand.declared == "json" else "jsonb")
         return replace(operand, type=kind, declared=operand.declared if kind == "VARCHAR" else "")
@@ -256,8 +323,11 @@ class _Statement:
         """What is the same for operands of one type: the query block, and the text without its literals."""
         while node.operator == "()":
             node = node.operands[0]
-        shape = (
-            self._numbers.get(index) or self._expressions.shape[index]
-            for index in range(node.first, node.last)
-        )
+        shape = (self._shape_at(index) for index in range(node.first, node.last))
         return " ".join((str(self._expressions.blocks[node.first]), *shape))
+
+    def _shape_at(self, index: int) -> str:
+        lexeme = self._expressions.lexemes[index]
+        if lexeme.kind is not Kind.PARAMETER:
+            return self._expressions.shape[index]
+        return f"${self._types.get(self._numbers.get(index, lexeme.text[1:]), UNTYPED)}"

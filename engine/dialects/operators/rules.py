@@ -64,13 +64,18 @@ def _extract_path(call: Call) -> Operand | None:
     return json_operators.extract(replace(call, operator=operator, operands=(document, path)))
 
 
-def _beside_numeric(call: Call) -> str:
-    """An untyped parameter beside a numeric is one. Left open, it would be described as an integer."""
+def _beside_numeric(call: Call) -> str | None:
+    """An untyped parameter beside a numeric is one. Left open, it is described as an integer, and refuses a fraction.
+
+    The cast adds decimals. So it is left out of queries, which would show that, and of products, which would overflow.
+    """
+    if call.operator in "*/" and any((one.type or "").startswith("DECIMAL(38") for one in call.operands):
+        return None
     return call.with_operands([one.cast("numeric") if one.type == UNTYPED else one for one in call.operands])
 
 
 def _has_open_parameter(call: Call) -> bool:
-    return any(one.type == UNTYPED and one.has_parameter for one in call.operands)
+    return call.is_write and any(one.type == UNTYPED and one.has_parameter for one in call.operands)
 
 
 def _has_untyped(call: Call) -> bool:

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ..state import ClientState
 
 _MISSING_METHODS = frozenset({"GIN", "GIST", "SPGIST", "BRIN", "BLOOM", "IVFFLAT"})
-_OF_JSON = re.compile(r"->>?|#>>?|jsonb?_\w+", re.IGNORECASE)
+_OF_JSON = re.compile(r"(?:->>?|#>>?|@>|<@|\?)\(?|jsonb?_\w+\(", re.IGNORECASE)
 _RENAME_USAGE = "ALTER INDEX [IF EXISTS] name RENAME TO new_name"
 
 
@@ -126,6 +126,8 @@ def find_create_index(state: ClientState, sql: str) -> Statement | None:
         end = unused[-1][1]
     where = reader.find(closing, "WHERE")
     condition = None if where is None or is_unique else reader.piece(where + 1, reader.end)
+    if where is not None and condition is not None and _has_json(reader, where, reader.end):
+        unused.append((where, reader.end))  # DuckDB could not check it, and it is only shown.
     kept = IndexOptions.of(sql)
     options = IndexOptions(
         kept.orders or IndexOptions.orders_of([_order(reader, *key) for key in keys]),
@@ -152,12 +154,12 @@ def find_create_index(state: ClientState, sql: str) -> Statement | None:
 def _why_skipped(reader: Reader, method: str, opening: int, closing: int) -> str:
     if method in _MISSING_METHODS:
         return f"there is no access method {method.lower()}"
-    spans = range(opening, closing)
-    has_json = any(
-        _OF_JSON.fullmatch(reader.lexemes[at].text) and (reader.symbol(at) or reader.symbol(at + 1) == "(")
-        for at in spans
-    )
-    return "JSON expressions cannot be indexed" if has_json else ""
+    return "JSON expressions cannot be indexed" if _has_json(reader, opening, closing) else ""
+
+
+def _has_json(reader: Reader, first: int, last: int) -> bool:
+    texts = (reader.lexemes[at].text + "(" * (reader.symbol(at + 1) == "(") for at in range(first, last))
+    return any(map(_OF_JSON.fullmatch, texts))
 
 
 def _operator_class(reader: Reader, first: int, last: int) -> tuple[int, int] | None:

@@ -147,6 +147,8 @@ CASES = {
         SELECT id, data['o']['k'], data = '{"n": 2.0, "a": "y"}' FROM things ORDER BY id
         UPDATE things SET data = data || '{"b": 2}' WHERE id = 3 RETURNING data::text
         UPDATE things SET data = data - 'b' WHERE data ? 'b' RETURNING id, data
+        SELECT -id AS data FROM things ORDER BY data
+        SELECT things.data ->> 'a', count(*) FROM things GROUP BY "data" ->> 'a' ORDER BY 1
         SELECT '1'::jsonb - 'a'
     """,
     "enums": """
@@ -161,6 +163,9 @@ CASES = {
         CREATE VIEW pressing AS SELECT id, l AS urgency FROM alerts WHERE l >= 'ok'
         WITH x AS (SELECT urgency AS u FROM pressing) SELECT count(*) FROM x WHERE u > 'ok'
         SELECT id FROM alerts a WHERE EXISTS (SELECT 1 FROM (VALUES ('z')) AS b(l) WHERE l > 'low' AND a.l > 'ok')
+        SELECT count(*) OVER (ORDER BY id ROWS BETWEEN CURRENT ROW AND 1 FOLLOWING), l > 'low' FROM alerts ORDER BY id
+        SELECT id FROM alerts WHERE tags IS NULL = false AND l > 'low' ORDER BY id
+        SELECT id FROM alerts WHERE position('a' IN ('a' || id)) > 0 AND l > 'low' ORDER BY id
         UPDATE alerts SET tags = tags || '{x}' WHERE l > 'low' AND id = 2 RETURNING tags
         UPDATE alerts SET tags = array_remove(tags, 'a') || current_schema()::text WHERE id = 1 RETURNING tags
         SELECT id, tags @> '{NULL}', tags::text, tags[id - 3] FROM alerts ORDER BY id
@@ -171,6 +176,14 @@ CASES = {
         DROP TYPE level
     """,
     "operators": r"""
+        SELECT ARRAY[1] = '{1}'
+        SELECT ARRAY[1.5] = '{1.5}'
+        SELECT id FROM things WHERE d < ANY ('{2.504}') ORDER BY id
+        CREATE TABLE codes AS SELECT 1 AS id
+        ALTER TABLE codes ADD COLUMN c CHAR(3) DEFAULT 'a '
+        SELECT c = 'a', c || '|' FROM codes
+        WITH x AS (SELECT 'a ' AS c FROM codes) SELECT c = 'a', c || '|' FROM x
+        DROP TABLE codes
         SELECT id FROM things WHERE (n, id) > (5, 0) ORDER BY id
         SELECT timestamptz '2024-01-01 00:00+00' AT TIME ZONE 'UTC+3', ts AT TIME ZONE 'PST' FROM things ORDER BY id
         SELECT date_trunc('day', timestamptz '2024-03-10 12:00+00', 'America/New_York'), time '10:00' - '09:30'

@@ -64,3 +64,5 @@ def test_no_rows_are_not_a_null_where_that_would_matter(session: Session) -> Non
 
 def test_what_it_cannot_pass_on_exactly_is_refused(session: Session) -> None:
     assert error_of(session, "SELECT * FROM (SELECT * FROM jobs WHERE id = 1 FOR UPDATE)").sqlstate == "0A000"
+    nested = "WITH jobs AS (SELECT 7 AS id) SELECT * FROM (SELECT id FROM jobs FOR UPDATE)"
+    assert error_of(session, f"SELECT * FROM ({nested})").sqlstate == "0A000"

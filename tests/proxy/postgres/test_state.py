@@ -50,6 +50,6 @@ def test_intervals_have_the_clients_style(client: Client) -> None:
 
 
 def test_a_parameter_beside_a_numeric_takes_a_fraction(client: Client) -> None:
-    client.say(m.Query("SET dialect = postgresql"))
-    parse = m.Parse("", "SELECT n + $1 FROM (SELECT 1::numeric(8,2) AS n)", ())
-    assert "D(2.5)" in client.say(parse, m.Bind("", "", (), (b"1.5",), ()), m.Execute("", 0), m.Sync())
+    client.say(m.Query("SET dialect = postgresql; CREATE TABLE u AS SELECT 1::numeric(8,2) AS n"))
+    parse = m.Parse("", "UPDATE u SET n = n + $1 RETURNING n", ())
+    assert "D(2.50)" in client.say(parse, m.Bind("", "", (), (b"1.5",), ()), m.Execute("", 0), m.Sync())

@@ -18,7 +18,7 @@ _MADE_BY = f"""
     UNION ALL SELECT 2, index_name, sql FROM duckdb_indexes() {_OF_TABLE}
     UNION ALL SELECT 3, NULL, comment FROM duckdb_tables() {_OF_TABLE} AND comment IS NOT NULL
     UNION ALL SELECT 4, column_name, comment FROM duckdb_columns() {_OF_TABLE} AND comment IS NOT NULL
-    ORDER BY part, name
+    ORDER BY part ASC, name ASC
 """
 
 

@@ -102,7 +102,7 @@ def _prepared(sessions: GroupSessions, group: str, older_than_s: float = 0.0) ->
     )
     query = (
         f"SELECT session FROM duckraft.transactions WHERE state = 'prepared' AND session LIKE 'prepared {PREFIX}%'"
-        f"{age} ORDER BY session"
+        f"{age} ORDER BY session ASC"
     )
     # `prepared <name>`
     return [str(session).partition(" ")[2] for (session,) in sessions.execute(group, query).fetchall()]

@@ -100,3 +100,11 @@ _FROM = """FROM (SELECT '{"a": {"b c": [1, {"d": "x"}]}}'::jsonb AS j) AS t"""
 )
 def test_a_path_leads_to_a_value(ask: Asking, item: str, value: object) -> None:
     assert ask(f"SELECT {item} {_FROM}") == [(value,)]
+
+
+def test_two_untyped_values_are_not_compared_as_documents(ask: Asking) -> None:
+    """PostgreSQL compares '9' with '9.0' as text here."""
+    with pytest.raises(Error) as raised:
+        ask("SELECT '9' IN (data::jsonb, '9.0') FROM docs")
+    assert raised.value.sqlstate == "0A000"
+    assert ask("SELECT '9'::jsonb IN (data::jsonb, '9.0') FROM docs WHERE id = 1") == [(True,)]

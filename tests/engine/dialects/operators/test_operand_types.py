@@ -53,3 +53,24 @@ def test_a_shape_is_bound_once_and_an_operand_once_in_it(session: Session, monke
         sql = f"SELECT count(*) FROM alerts WHERE id > 0 AND l > '{label}' AND l <= 'high'"
         assert rows(session, sql) == [(count,)]
     assert len(asked) == 1
+
+
+def test_an_operand_that_cannot_be_probed_leaves_the_others_typed(session: Session) -> None:
+    unused = "WITH unused AS (SELECT nothing || 'a')"
+    assert rows(session, f"{unused} SELECT count(*) FROM alerts WHERE l > 'low'") == [(2,)]
+    sampled = "SELECT 1 FROM range(1) AS r(i) WHERE COLUMNS('i') > '-1'"
+    assert rows(session, f"SELECT count(*) FROM ({sampled}), alerts WHERE l > 'low'") == [(2,)]
+
+
+@pytest.mark.internals
+def test_the_catalog_may_stand_beside_a_table(session: Session) -> None:
+    assert rows(session, "SELECT count(*) FROM alerts WHERE l > 'low' AND EXISTS (FROM pg_class)") == [(2,)]
+
+
+@pytest.mark.internals
+def test_columns_of_ordinary_types_need_no_probe(session: Session, monkeypatch) -> None:
+    monkeypatch.setattr(operand_types, "binder_errors", None)
+    conditions = " OR ".join(f"(a.id = ${number}::integer AND id <> '2')" for number in (1, 2, 3))
+    assert session.execute(f"SELECT count(*) FROM alerts a WHERE {conditions}", [1, 2, 3]).fetchall() == [
+        (2,)
+    ]

@@ -306,3 +306,8 @@ def test_set_config_sets_what_it_reports(client: Client) -> None:
     assert client.value("SHOW a.b") == "C"
     assert client.error("SELECT set_config('nothing', '1', false)").sqlstate == "42704"
     assert client.error("SELECT set_config('a.b', 'd', false), 1").sqlstate == "0A000"
+
+
+def test_a_computed_name_is_never_taken_for_its_first_part(client: Client) -> None:
+    client.run("SET my.a = 'one'")
+    assert client.error("SELECT 1, current_setting('my.a' || 'b')").sqlstate == "22023"
