@@ -23,12 +23,10 @@ from ....planner.route import routers
 from ....results.result import Result
 from ....sql.change import parse_change
 from ....sql.fingerprint import number_parameters
-from ....sql.lexer import significant
 from ....sql.parameters import check_parameters, parameters_in
 from ....storage.returning import Kept
 from ....types import Parameters, Row
 from ...changing.instants import with_values
-from ...changing.unsteady import unsteady_call
 from ...changing.whole import exactly
 from ...context import Context
 from ..connections.answers import arrow_wanted
@@ -44,6 +42,7 @@ from .answering import (
     tables_taken_out,
     taken_out,
 )
+from .copies import check_clauses, check_steady
 from .rekeying import move_strays
 
 
@@ -101,6 +100,7 @@ def change_rows(
     done = Done(target.table.is_reference)
     if done.is_copied:
         check_steady(sql)
+        check_clauses(context.gateway, target.table, parts.clauses)
     key = {name.lower() for name in target.table.shard_key}
     moves = any(column.lower() in key for clause in parts.clauses for column in clause.columns or ())
     with brought(context, sessions, asked, parameters, groups):
@@ -159,16 +159,6 @@ def _reads_others() -> NotSupportedError:
         "a change over groups can join tables of the database, and no views, temporary tables or files",
         hint="Put these into a query in parentheses that names no column of the changed row, or use MERGE.",
     )
-
-
-def check_steady(text: str) -> None:
-    """Refuse what gives each copy of a reference table another value."""
-    call = unsteady_call(significant(text))
-    if call is not None:
-        raise NotSupportedError(
-            f"{call.text} would give each group's copy of the table another value",
-            hint="Fetch the value first, and give it as a parameter.",
-        )
 
 
 def change_in(

@@ -41,7 +41,8 @@ from ...context import Context
 from ...files.reading_files import reading_files
 from ..connections.sessions import GroupSessions
 from .answering import brought, localized
-from .changing import Done, begin, change_in, check_steady, with_one_instant
+from .changing import Done, begin, change_in, with_one_instant
+from .copies import check_insert, check_steady
 from .feeding import columns_of_query
 from .known_inserts import KnownInserts
 from .loading import GroupLoad, Turns, load
@@ -172,6 +173,8 @@ def _load(
     context: Context, sessions: GroupSessions, job: GroupLoad, tag: str, parts: InsertParts | None = None
 ) -> Result:
     done = Done(job.table.table.is_reference)
+    if done.is_copied and parts is not None:
+        check_insert(context.gateway, job.table.table, parts)
     for result in load(context, sessions, job, partial(begin, context, sessions)):
         done.add(result)
     if done.last is None and parts is not None and parts.returning:

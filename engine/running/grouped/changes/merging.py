@@ -35,7 +35,8 @@ from ...forwarding.carried_collations import collations_of, with_collations
 from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions
 from .answering import brought, localized
-from .changing import Done, begin, check_steady, with_one_instant
+from .changing import Done, begin, with_one_instant
+from .copies import check_clauses, check_steady
 from .feeding import columns_of_query
 from .loading import GroupLoad, load
 
@@ -122,6 +123,7 @@ def merge(
     tail, asked = localized(context, table, parts.prefix.text, text[end:], parameters)
     if table.table.is_reference:
         check_steady(tail)
+        check_clauses(context.gateway, table.table, parts.clauses, [column.name for column in columns])
     job = _Merge(
         table,
         columns,

@@ -27,7 +27,7 @@ from ...context import Context
 from ...defining.added_unique import item_added
 from ...defining.alter import check_draws
 from ...defining.foreign_keys import check_within_group
-from ..changes.changing import check_steady
+from ..changes.copies import check_steady
 
 
 def check(context: Context, one: GroupedTable, statement: Statement) -> None:
@@ -55,6 +55,8 @@ def check(context: Context, one: GroupedTable, statement: Statement) -> None:
             check_steady(statement.text)
         else:
             check_within_group(table, list(foreign_keys_in(item)))
+    elif table.is_reference and any(lexeme.upper == "USING" for lexeme in rest):
+        check_steady(statement.text)
     check_keys(Shape((), (), keys), table.strategy, None)
 
 

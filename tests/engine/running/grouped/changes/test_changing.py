@@ -86,6 +86,7 @@ def test_the_rows_are_those_of_one_duckdb(session: Session, table: str, script: 
         "MERGE INTO copied USING p USING (id) WHEN MATCHED THEN UPDATE SET v = random() * 1e9",
         "WITH texts AS (FROM p) MERGE INTO t USING p USING (id)"
         " WHEN MATCHED THEN UPDATE SET v = (SELECT max(v) FROM texts WHERE texts.v > t.id)",
+        "ALTER TABLE copied ALTER v TYPE DOUBLE USING random()",
         "UPDATE t SET v = twice(id)",
         "UPDATE t SET v = nextval('numbers')",
         "CREATE TEMP MACRO abs(x) AS 42; UPDATE t SET v = abs(id) WHERE id = 1",
