@@ -64,6 +64,9 @@ class Context:
     it has open. as_meant: makes of a text that its client sends inside of a statement what statements get.
     """
 
+    subscribe: Callable[[Context, Statement, Parameters], Result]
+    """Runs SUBSCRIBE, which needs higher layers; set by the session."""
+
     def __init__(
         self,
         gateway: Gateway,
@@ -138,8 +141,6 @@ class Context:
         self.as_meant: Callable[[str], str] = str
         self.to_bind: Callable[[str], str] = str
         """Finishes the translation of a text whose types the dialect asks for; set by the session."""
-        self.subscribe: Callable[[Context, Statement, Parameters], Result]
-        """Runs SUBSCRIBE, which needs rooms above this one; set by the session."""
         self.wants_arrow: WantsArrow | None = None
         """Which queries of the statement that runs give their rows as Arrow."""
         self.wants_exact: WantsArrow | None = None

@@ -16,6 +16,7 @@ from ..results.result import Result
 from ..sql import nesting
 from ..sql.classify import StatementKind
 from ..sql.isolation import Isolation
+from ..sql.locking import may_lock_rows
 from ..sql.statement import Statement
 from ..storage import duck, interruption
 from ..storage.rows import HANDED_IN
@@ -27,7 +28,6 @@ from .changing import changes, listed_rows, small_writes, temporary
 from .configuring import dependencies, on_commit, paths
 from .context import Context
 from .defining import definitions
-from .locking_subqueries import has_locking_subquery, run_locking_subquery
 from .permitting import permission
 from .reading import queries
 from .reading.own_rows import seeing_own
@@ -155,8 +155,14 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     """Run a statement. Raises errors.Error."""
     if context.partitions and _CLOSES.match(statement.written):
         return _partitions(context, statement, parameters)  # Also in a transaction that has failed.
-    if has_locking_subquery(statement):
-        return run_locking_subquery(context, statement, parameters)
+    if may_lock_rows(statement.written):
+        from .locking_subqueries import (  # Late: it is slow to load.
+            has_locking_subquery,
+            run_locking_subquery,
+        )
+
+        if has_locking_subquery(statement):
+            return run_locking_subquery(context, statement, parameters)
     outer = context.begun
     try:
         while True:

@@ -116,7 +116,7 @@ def _check_is_classified(name: str) -> None:
         )
     if name in NEUTRAL or name in SESSION_ONLY:
         return
-    listed = "FROM duckdb_settings(include_all := true) WHERE lower(name) = ?"
+    listed = "FROM system.main.duckdb_settings(include_all := true) WHERE lower(name) = ?"
     with closing(duck.open_instance(threads=1)) as without_extensions:
         if duck.rows(without_extensions, listed, [name]):
             raise NotSupportedError(

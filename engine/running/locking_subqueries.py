@@ -24,7 +24,7 @@ from ..sharding.values import sql_literal
 from ..sql.classify import StatementKind
 from ..sql.fingerprint import number_parameters
 from ..sql.lexer import Kind
-from ..sql.locking import locking_subquery, may_lock_rows
+from ..sql.locking import locking_subquery
 from ..sql.names import name_at
 from ..sql.parameters import check_parameters, parameters_in
 from ..sql.reader import Reader
@@ -55,12 +55,7 @@ _Edit = tuple[int, int, str]
 def has_locking_subquery(statement: Statement) -> bool:
     """Whether `run_locking_subquery` takes a statement."""
     text = statement.written
-    return (
-        ")" in text
-        and may_lock_rows(text)
-        and statement.kind in _KINDS
-        and locking_subquery(Reader(text)) is not None
-    )
+    return ")" in text and statement.kind in _KINDS and locking_subquery(Reader(text)) is not None
 
 
 def run_locking_subquery(context: Context, statement: Statement, parameters: Parameters) -> Result:

@@ -190,6 +190,7 @@ def test_settings_of_our_own_are_read_like_others(database: Database, session: S
         "duckraft_binding": "streamed",
         "duckraft_catalog_version": "any",
         "duckraft_switches": "any",
+        "duckraft_revocable_reads": "on",
         "default_transaction_isolation": "repeatable read",
         "default_transaction_read_only": "on",
         "default_table_strategy": "reference",

@@ -46,6 +46,7 @@ def test_other_changes_leave_equal_copies(session: Session, groups: dict[str, Da
         "INSERT OR REPLACE INTO copied (id, v) VALUES (3, 0.5)",
         "INSERT OR REPLACE INTO copied VALUES (4, 0, DEFAULT)",
         "INSERT INTO copied (id) VALUES (5) ON CONFLICT DO NOTHING",
+        "INSERT INTO copied (id) VALUES (5) ON CONFLICT DO UPDATE SET v = epoch_us(now())",
     ):
         session.execute(sql)
     first, *others = (rows(group.session(), "FROM copied ORDER BY id") for group in groups.values())

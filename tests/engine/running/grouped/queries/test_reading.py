@@ -81,7 +81,7 @@ def test_they_are_read_as_in_one_duckdb(both: Both) -> None:
 def test_what_would_make_the_copies_differ_is_refused(both: Both) -> None:
     for sql in (
         "UPDATE nation SET name = uuid()",
-        "INSERT INTO nation (n) VALUES (1) ON CONFLICT DO UPDATE SET name = now()",
+        "INSERT INTO nation (n) VALUES (1) ON CONFLICT DO UPDATE SET name = random()",
         "CREATE TABLE x (a INTEGER, ts TIMESTAMP DEFAULT current_timestamp) REFERENCE ON GROUPS (east, west)",
     ):
         with pytest.raises(NotSupportedError, match="another value"):
