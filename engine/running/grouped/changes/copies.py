@@ -19,13 +19,13 @@ from ...changing.replaying import unsteady_defaults
 from ...changing.unsteady import unsteady_call
 
 
-def check_steady(text: str) -> None:
+def check_steady(text: str, hint: str = "Fetch the value first, and give it as a parameter.") -> None:
     """Refuse SQL that calls a volatile function."""
     call = unsteady_call(significant(text))
     if call is not None:
         raise NotSupportedError(
             f"{call.text} would give each group's copy of the table another value",
-            hint="Fetch the value first, and give it as a parameter.",
+            hint=hint,
         )
 
 

@@ -26,14 +26,12 @@ from ....sharding import Strategy
 from ....sql.clauses import CreateTable, parse_create_table
 from ....sql.declared_types import as_duckdb
 from ....sql.fingerprint import number_parameters
-from ....sql.lexer import significant
 from ....sql.sequences import in_groups
 from ....sql.several import dropped_names
 from ....sql.statement import Statement
 from ....storage import interruption
 from ....system_tables.filling import fill_system_tables
 from ....types import Parameters, quote_identifier
-from ...changing.unsteady import unsteady_call
 from ...context import Context
 from ...defining.declaring import copied_columns, with_declared
 from ...defining.definitions import define
@@ -45,6 +43,7 @@ from ...defining.tables import created
 from ...defining.tables import sweep as sweep_shards
 from ...defining.triggers import following_triggers
 from ..changes.changing import Done
+from ..changes.copies import check_steady
 from ..changes.loading import GroupLoad, load
 from ..connections.asking import DECISIONS
 from ..connections.sessions import GroupSessions, sessions_of
@@ -118,16 +117,6 @@ def _check(made: CreateTable) -> None:
         )
 
 
-def _check_copies(made: CreateTable) -> None:
-    """Each group works out the defaults of its copy."""
-    call = unsteady_call(significant(made.columns_sql))
-    if call is not None:
-        raise NotSupportedError(
-            f"{call.text} would give each group's copy of the table another value",
-            hint="Leave that out, and give the value in each INSERT.",
-        )
-
-
 def _create(
     context: Context,
     made: CreateTable,
@@ -146,7 +135,7 @@ def _create(
     made = replace(made, clause=replace(made.clause, shards=_count(made, has_key=bool(shape.primary_key))))
     strategy = strategy_of(gateway, context.connections.gateway, made, shape)
     if strategy.kind == "reference":
-        _check_copies(made)
+        check_steady(made.columns_sql, hint="Leave that out, and give the value in each INSERT.")
     elif strategy.shard_count < len(groups):
         raise ProgrammingError(
             f"the clause makes {strategy.shard_count} shards, too few for {len(groups)} groups",
