@@ -14,7 +14,7 @@ import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Literal, TypeAlias
 from uuid import uuid4
 
 from ..errors import LogDamagedError, NotSupportedError, ProgrammingError
@@ -24,6 +24,9 @@ from . import duck
 
 if TYPE_CHECKING:
     import pyarrow as pa
+
+Piece: TypeAlias = "bytes | memoryview | pa.Buffer"
+"""A part of an Arrow stream, or a whole one."""
 
 HANDED_IN = "rows handed in"
 """What a statement calls rows that come with it, not from a table; nobody has a table of this name by chance."""
@@ -93,18 +96,23 @@ def _arrow_chunks(batches: Iterable[pa.RecordBatch], whole: bool) -> Iterator[Ro
 
 def arrow_rows(batches: Sequence[pa.RecordBatch]) -> Rows:
     """Some batches of one schema, at least one."""
+    size = sum(batch.nbytes for batch in batches)
+    return Rows("arrow", b"".join(stream_pieces(batches, compresses=size >= _COMPRESSED_FROM_BYTES)))
+
+
+def stream_pieces(batches: Sequence[pa.RecordBatch], *, compresses: bool = False) -> list[Piece]:
+    """Batches of one schema, at least one, as the pieces of an Arrow stream. Uncompressed, they are not copied."""
     import pyarrow as pa
 
-    size = sum(batch.nbytes for batch in batches)
-    options = pa.ipc.IpcWriteOptions(compression="lz4" if size >= _COMPRESSED_FROM_BYTES else None)
+    options = pa.ipc.IpcWriteOptions(compression="lz4" if compresses else None)
     sink = _Written()
     with pa.ipc.new_stream(sink, batches[0].schema, options=options) as writer:
         for batch in batches:
             writer.write_batch(batch)
-    return Rows("arrow", b"".join(sink))
+    return sink
 
 
-class _Written(list[bytes]):
+class _Written(list[Piece]):
     """A file that keeps the buffers it is given. Arrow's own would copy them, and again whenever it grows."""
 
     closed = False
@@ -138,16 +146,10 @@ def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
 
 def packed(batch: pa.RecordBatch) -> bytes:
     """A batch with its schema and the dictionaries of its enums, as an Arrow stream that is not compressed."""
-    import pyarrow as pa
-
-    sink = pa.BufferOutputStream()
-    with pa.ipc.new_stream(sink, batch.schema) as writer:
-        writer.write_batch(batch)
-    stream: bytes = sink.getvalue().to_pybytes()
-    return stream
+    return b"".join(stream_pieces([batch]))
 
 
-def unpacked(stream: bytes) -> Iterator[pa.RecordBatch]:
+def unpacked(stream: Piece) -> Iterator[pa.RecordBatch]:
     """What `packed` was called on."""
     import pyarrow as pa
 
