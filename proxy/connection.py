@@ -27,6 +27,7 @@ from .speaking import Fatal, M, Speaking
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session
+    from duckraft.engine.storage.rows import Piece
 
     from .server import Server
 
@@ -39,6 +40,8 @@ _LAST_WORDS_S = 5.0
 
 _GATHERED_BYTES = 1 << 16
 """From this size on, what is to be sent does not wait for `flush`."""
+_UNJOINED_BYTES = 2 * _GATHERED_BYTES
+"""From this size on, pieces go to the event loop as they are: joining them costs more than a vectored write."""
 
 
 class ConnectionLost(Exception):  # noqa: N818  (not an error of ours)
@@ -90,7 +93,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._for_loop = b""
         """What the worker has read and leaves to the loop."""
         self._writable = True
-        self._gathered: list[bytes] = []
+        self._gathered: list[Piece] = []
         self._gathered_bytes = 0
         self._handed_bytes = 0
         self._timer: asyncio.TimerHandle | None = None
@@ -147,13 +150,13 @@ class Connection(asyncio.Protocol, Speaking[M]):
         """The client is who it says: the time for that is no longer limited."""
         self.server.loop.call_soon_threadsafe(self._let_in)
 
-    def send(self, data: bytes) -> None:
+    def send(self, data: bytes, *more: Piece) -> None:
         """Send bytes, with the next `flush` at the latest. A worker waits here for a client that reads slowly.
 
-        Raises ConnectionLost.
+        more: follows `data` with nothing in between, and must not be changed afterwards. Raises ConnectionLost.
         """
-        self._gathered.append(data)
-        self._gathered_bytes += len(data)
+        self._gathered += (data, *more)
+        self._gathered_bytes += len(data) + (sum(map(len, more)) if more else 0)
         if self._gathered_bytes >= _GATHERED_BYTES:
             self.flush()
 
@@ -161,15 +164,17 @@ class Connection(asyncio.Protocol, Speaking[M]):
         """Send what was gathered. Raises ConnectionLost."""
         if not self._gathered:
             return
-        data = self._gathered[0] if len(self._gathered) == 1 else b"".join(self._gathered)
-        self._gathered.clear()
-        self._gathered_bytes = 0
+        pieces, size = self._gathered, self._gathered_bytes
+        self._gathered, self._gathered_bytes = [], 0
         if threading.get_ident() == self.server.thread:
-            self._write(data)
-            return
-        data = self._write_directly(data)
-        if not data:
-            return
+            self._write(b"".join(pieces))
+        elif size >= _UNJOINED_BYTES and not self._is_owned:
+            self._hand_to_loop(pieces, size)
+        elif data := self._write_directly(b"".join(pieces)):
+            self._hand_to_loop([data], len(data))
+
+    def _hand_to_loop(self, pieces: list[Piece], size: int) -> None:
+        """Have the event loop send these, once the client has read enough. Raises ConnectionLost."""
         with self._changed:
             while self._handed_bytes > self.server.limits.unsent_bytes or not self._writable:
                 if self.lost:
@@ -177,8 +182,8 @@ class Connection(asyncio.Protocol, Speaking[M]):
                 self._changed.wait()
             if self.lost:
                 raise ConnectionLost
-            self._handed_bytes += len(data)
-        self.server.loop.call_soon_threadsafe(self._write_handed, data)
+            self._handed_bytes += size
+        self.server.loop.call_soon_threadsafe(self._write_handed, pieces, size)
 
     def receive(self) -> M:
         """The next message, for a worker that handles one with more behind it. Raises ConnectionLost, errors.Error."""
@@ -369,15 +374,6 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.transport = found
         self.is_encrypted = True
         return True
-
-    def _messages(self, data: bytes) -> list[M | Fatal]:
-        """The messages that are complete with these bytes, without those that are done at once."""
-        messages: list[M | Fatal] = []
-        try:
-            messages += (message for message in self.parse(data) if not self.urgent(message))
-        except Error as error:
-            messages.append(Fatal(error))
-        return messages
 
     def _put(self, messages: list[M | Fatal]) -> None:
         """Have messages handled. In the event loop."""
@@ -584,10 +580,12 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self.transport.write(data)
             self.listening.sent_bytes += len(data)
 
-    def _write_handed(self, data: bytes) -> None:
-        self._write(data)
+    def _write_handed(self, pieces: list[Piece], size: int) -> None:
+        if self.transport is not None and not self.transport.is_closing():
+            self.transport.writelines(pieces)
+            self.listening.sent_bytes += size
         with self._changed:
-            self._handed_bytes -= len(data)
+            self._handed_bytes -= size
             self._changed.notify_all()
 
     def _close(self) -> None:

@@ -49,6 +49,15 @@ class Speaking(Generic[M]):
         """Do at once what must not wait for other messages; whether this was one. Called in the event loop."""
         return False
 
+    def _messages(self, data: bytes) -> list[M | Fatal]:
+        """The messages that are complete with these bytes, without those that are done at once."""
+        messages: list[M | Fatal] = []
+        try:
+            messages += (message for message in self.parse(data) if not self.urgent(message))
+        except Error as error:
+            messages.append(Fatal(error))
+        return messages
+
     def known_answer(self, data: bytes) -> bytes | None:  # noqa: ARG002  (for those who know some)
         """What answers these bytes without anything being done; None for nearly all. Nothing else is under way."""
         return None

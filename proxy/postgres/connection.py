@@ -33,6 +33,8 @@ from .state import ClientState
 from .states import Conversation, State
 
 if TYPE_CHECKING:
+    from duckraft.engine.storage.rows import Piece
+
     from ..server import Server
 
 _LONGEST_KNOWN = 1024
@@ -190,12 +192,12 @@ class PostgresConnection(Connection[messages.Message]):
         if backend.repeats and backend.status == b"I" and len(self._known) < _MOST_KNOWN:
             self._known[series.data] = b"".join(series.sent)
 
-    def send(self, data: bytes) -> None:
+    def send(self, data: bytes, *more: Piece) -> None:
         """Send bytes. Raises ConnectionLost."""
         series, backend = self._series, self._backend
         if series is not None and backend is not None and backend.repeats:
-            series.sent.append(data)
-        super().send(data)
+            series.sent.append(b"".join((data, *more)))
+        super().send(data, *more)
 
     def urgent(self, message: messages.Message) -> bool:
         """Encryption is agreed on, and statements are cancelled, in the event loop."""
