@@ -5,8 +5,7 @@ Values come unasked, but for the rest of a long result. Arrow is asked for where
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
@@ -14,6 +13,7 @@ from duckraft.engine.results.exact import are_exact
 from duckraft.engine.results.row_source import ARROW_BATCH_ROWS
 from duckraft.engine.types import Column, Row
 
+from ..lines.framing import Frame
 from ..lines.requests import AHEAD_ROWS, MAX_ROWS_PER_LINE, PLAIN
 from ..lines.rows import row_decoder
 
@@ -24,17 +24,17 @@ if TYPE_CHECKING:
 
     from .session import RemoteSession
 
-_OF_BATCHES = (Column("batch", "VARCHAR"),)
-
 
 class LineRows:
-    """A `RowSource` over the lines of one statement."""
+    """A `RowSource` over the lines and frames of one statement."""
 
     def __init__(self, session: RemoteSession, columns: tuple[Column, ...]) -> None:
         self._session = session
         self._id = session._running
         self._columns = columns
         self._decoder = row_decoder(columns)
+        self._read_batches: Callable[[bytes | Frame], list[pa.RecordBatch]] | None = None
+        """Set once the rows come as Arrow. Each batch then counts as one row."""
         self._ready: list[Row] = []
         self._next = 0
         self._is_over = False
@@ -72,9 +72,9 @@ class LineRows:
 
         def batches() -> Iterator[pa.RecordBatch]:
             while found := self.fetchmany(1):
-                yield from read_batches(found[0][0])
+                yield found[0][0]
 
-        self._decoder = row_decoder(_OF_BATCHES)
+        self._read_batches = read_batches
         return ArrowRows(read_schema(schema), batches(), self.abandon, waits=True)
 
     def held_arrow(self) -> ArrowRows | None:
@@ -98,7 +98,7 @@ class LineRows:
             self._is_over = False
             session._resume(self._id, self)
         try:
-            header = self._fetch({"arrow": PLAIN, "rows_per_line": MAX_ROWS_PER_LINE})
+            header = self._fetch({"arrow": PLAIN})
         except Error:
             if not (has_all and session.closed):
                 raise
@@ -134,7 +134,7 @@ class LineRows:
         """Read one more line."""
         session = self._session
         if self._is_held:
-            self._fetch({"rows_per_line": MAX_ROWS_PER_LINE})
+            self._fetch({})
         line = self._line(skips_rows=skips_rows)
         if not isinstance(line, dict):
             self._ready, self._next = self._ready[self._next :] + line, 0
@@ -152,17 +152,24 @@ class LineRows:
         """Ask for the rows that are held: the header that comes before them."""
         self._check_is_current()
         self._is_held = False
-        request = {"fetch": True, "id": self._id, **wishes}
-        self._session._send(json.dumps(request).encode() + b"\n")
+        self._session._send(self._session._request_line({"fetch": True, **wishes}, self._id))
         return self._line()
 
     def _line(self, *, skips_rows: bool = False) -> Any:
         self._check_is_current()
         try:
-            return self._session._read(skips_rows=skips_rows, read_rows=self._decoder.line)
+            return self._session._read(skips_rows=skips_rows, read_rows=self._decode)
         except Error:
             self._is_over = True
             raise
+
+    def _decode(self, reply: bytes | Frame) -> list[Row]:
+        """The rows of a line or a frame. Raises ValueError."""
+        if self._read_batches is not None:
+            return [(batch,) for batch in self._read_batches(reply)]
+        if isinstance(reply, Frame):
+            raise ValueError("a frame has come in the place of values")
+        return self._decoder.line(reply)
 
     def _check_is_current(self) -> None:
         if self._session._rows is not self:

@@ -47,6 +47,7 @@ def log_in(target: Target) -> Wire:
         _authenticate(wire, target, bool(greeting.get("login")))
         wire.max_line_bytes = int(greeting.get("max_line_bytes", 0))
         wire.takes_arrow = greeting.get("arrow") is True
+        wire.takes_frames = greeting.get("frames") is True
         wire.established()
     except BaseException:
         wire.close()
@@ -85,9 +86,9 @@ def _greeting(wire: Wire, target: Target) -> dict[str, Any]:
 
 def read(wire: Wire) -> dict[str, Any]:
     """The next line, which is an object. Raises the error that it tells; OperationalError for what is none."""
-    line = wire.line()
+    line = wire.receive()
     try:
-        reply = json.loads(line)
+        reply = json.loads(line) if isinstance(line, bytes) else None
     except ValueError:
         reply = None
     if not isinstance(reply, dict):

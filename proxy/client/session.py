@@ -33,7 +33,8 @@ from duckraft.engine.results.row_source import BATCH_ROWS
 from duckraft.engine.sql.split import single_statement
 from duckraft.engine.types import Column, Parameters
 
-from ..lines.requests import LOSSLESS, MAX_ROWS_PER_LINE, PLAIN, rows_line
+from ..lines.framing import Frame
+from ..lines.requests import LOSSLESS, MAX_ROWS_PER_LINE, PLAIN, rows_request
 from ..lines.values import described
 from .line_rows import LineRows
 from .login import error_of
@@ -44,6 +45,14 @@ if TYPE_CHECKING:
 
 _NOTICES_MAX = 100
 """So many are kept for a user who does not ask for them."""
+
+
+def _has_rows(reply: bytes | Frame) -> bool:
+    return isinstance(reply, Frame) or reply.startswith(b"[")
+
+
+def _undecoded(rows: bytes | Frame) -> bytes | Frame:
+    return rows
 
 
 class RemoteSession:
@@ -92,7 +101,7 @@ class RemoteSession:
             request["params"] = _parameters(parameters)
         self.set_aside()
         identifier = next(self._numbers)
-        line = json.dumps({**request, "id": identifier, "rows_per_line": MAX_ROWS_PER_LINE}).encode() + b"\n"
+        line = self._request_line(request, identifier)
         if 0 < self._wire.max_line_bytes < len(line):
             raise ProgrammingError(
                 f"a statement with its parameters has {len(line):,} bytes, and the server takes"
@@ -117,6 +126,13 @@ class RemoteSession:
             self._abandon()
             raise
 
+    def _request_line(self, request: dict[str, Any], identifier: int | None) -> bytes:
+        """A statement or a fetch as a line, which asks for its rows in the fastest framing that the server knows."""
+        request = {**request, "id": identifier, "rows_per_line": MAX_ROWS_PER_LINE}
+        if "arrow" in request and self._wire.takes_frames:
+            request["frames"] = True
+        return json.dumps(request).encode() + b"\n"
+
     def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
         """What a request says of how its rows are to come."""
         if arrow in (always, exactly):
@@ -125,7 +141,7 @@ class RemoteSession:
 
     def _send_ahead(self, rows: pa.RecordBatchReader, identifier: int) -> None:
         """Send the rows for a statement: all of them or, raising what is in the way, none."""
-        from ..lines.batches import request_lines  # Late: it needs Arrow.
+        from ..lines.batches import rows_requests  # Late: it needs Arrow.
 
         try:
             if not self._wire.takes_arrow:
@@ -133,14 +149,14 @@ class RemoteSession:
                     "this server is of an earlier version, and takes no rows as Arrow",
                     hint="Upgrade it, or send the rows by executemany.",
                 )
-            for line in request_lines(rows, self._wire.max_line_bytes):
+            for request in rows_requests(rows, self._wire.max_line_bytes, frames=self._wire.takes_frames):
                 if self._cancelled == identifier:
                     raise QueryCanceledError("canceling statement due to user request")
-                self._send(line)
+                self._send(request)
         except BaseException:
             self._running = None
             if self._wire.takes_arrow and not self._closed:
-                self._send(rows_line(b""))
+                self._send(rows_request((), frames=self._wire.takes_frames))
             raise
 
     def undefined(self, names: Sequence[str]) -> list[str]:
@@ -345,25 +361,30 @@ class RemoteSession:
             self._unread = None
 
     def _reply(self) -> dict[str, Any]:
-        """The next line that is an object. Raises the error that it tells."""
+        """The next reply, which must be an object. Raises the error that it tells."""
         reply = self._read()
         if not isinstance(reply, dict):
             raise self._broken("rows have come where there are none")
         return reply
 
-    def _read(self, *, skips_rows: bool = False, read_rows: Callable[[bytes], Any] = json.loads) -> Any:
-        """The next line. Raises errors.Error if it tells one, or if there is none."""
+    def _read(
+        self, *, skips_rows: bool = False, read_rows: Callable[[bytes | Frame], Any] = _undecoded
+    ) -> Any:
+        """The next reply: an object, or what `read_rows` makes of a frame or a line of rows.
+
+        Raises errors.Error if it tells one, or if there is none.
+        """
         try:
-            line = self._wire.line()
-            while skips_rows and line.startswith(b"["):
-                line = self._wire.line()
-            reply = read_rows(line) if line.startswith(b"[") else json.loads(line)
+            found = self._wire.receive()
+            while skips_rows and _has_rows(found):
+                found = self._wire.receive()
+            reply = read_rows(found) if _has_rows(found) else json.loads(bytes(found))
         except OperationalError as error:
             self.close()
             error.outcome_known = False
             raise
-        except ValueError:
-            raise self._broken("a line of the server is not JSON") from None
+        except ValueError as error:
+            raise self._broken(f"a reply cannot be read: {error}") from None
         if isinstance(reply, dict) and "error" in reply:
             told = reply["error"]
             if "id" not in reply:
@@ -374,7 +395,7 @@ class RemoteSession:
         return reply
 
     def _send(self, line: bytes) -> None:
-        """Send a line. Raises errors.Error."""
+        """Send a line or a frame. Raises errors.Error."""
         try:
             self._wire.send(line)
         except OperationalError:

@@ -1,7 +1,7 @@
 """A blocking connection to a server that two threads may use: one that sends and reads, others that cancel.
 
-Promises: lines are sent whole; waiting for the server holds no lock that a cancel needs; a connection that is lost is
-told as OperationalError 08006.
+Promises: lines and frames are sent whole; waiting for the server holds no lock that a cancel needs; a connection that
+is lost is told as OperationalError 08006. A large frame is received straight into the memory that Arrow reads.
 Leaves to others: what the lines mean (`login.py`, `session.py`).
 """
 
@@ -12,16 +12,20 @@ import socket
 import ssl
 import threading
 import time
+from collections import deque
 from contextlib import suppress
 from pathlib import Path
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.forking import stays_here
 
+from ..lines.framing import Frame, Splitter
 from ..tls import client_context
 from .target import Target, check_private
 
 _READ_BYTES = 1 << 18
+_AFTER_FRAME_BYTES = 1 << 12
+"""Another frame is likely to follow, and what is read together with its header must be copied."""
 _KEEPALIVE_IDLE_S = 60
 _HUNG_UP = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
 """Without the last, which only Linux has, a server that has hung up is noticed when it is sent something."""
@@ -44,14 +48,16 @@ class Wire:
         self._sending = threading.Lock()
         """Held while a line is on its way."""
         self._unsent = b""
-        self._pieces: list[bytes] = []
-        self._lines: list[bytes] = []
-        self._next = 0
+        self._splitter = Splitter()
+        self._received: deque[bytes | Frame] = deque()
+        self._read_bytes = _READ_BYTES
         self.is_encrypted = False
         self.max_line_bytes = 0
         """The longest line that the server takes; 0 if it did not say."""
         self.takes_arrow = False
         """Whether the server takes and gives rows as Arrow."""
+        self.takes_frames = False
+        """Whether it does so in binary frames."""
 
     @property
     def address(self) -> str:
@@ -67,7 +73,7 @@ class Wire:
 
     def encrypt(self) -> None:
         """Do what TLS begins with. Raises OperationalError (08006) for a certificate that is not trusted."""
-        if self._pieces or self._next < len(self._lines):
+        if self._received or not self._splitter.is_at_boundary:
             raise OperationalError("the server has sent too much before encryption", sqlstate="08P01")
         encrypted = _tls(self._target).wrap_socket(
             self._socket, server_hostname=self._target.host, do_handshake_on_connect=False
@@ -93,7 +99,7 @@ class Wire:
         self.is_encrypted = True
 
     def send(self, data: bytes) -> None:
-        """Send whole lines. Any thread may call it. Raises OperationalError (08006)."""
+        """Send whole lines or frames. Any thread may call it. Raises OperationalError (08006)."""
         with self._sending:
             data, self._unsent = self._unsent + data, b""
             view = memoryview(data)
@@ -122,15 +128,14 @@ class Wire:
         finally:
             self._sending.release()
 
-    def line(self) -> bytes:
-        """The next line that is not blank, without its line break. Raises OperationalError (08006)."""
+    def receive(self) -> bytes | Frame:
+        """The next frame, or line that is not blank. Raises OperationalError: 08006, or as `Splitter.feed` does."""
         while True:
-            while self._next >= len(self._lines):
+            while not self._received:
                 self._read()
-            self._next += 1
-            line = self._lines[self._next - 1]
-            if line and not line.isspace():
-                return line
+            found = self._received.popleft()
+            if isinstance(found, Frame) or (found and not found.isspace()):
+                return found
 
     @property
     def is_lost(self) -> bool:
@@ -159,27 +164,36 @@ class Wire:
                 raise _lost(error) from None
 
     def _read(self) -> None:
-        event = select.POLLIN
+        try:
+            event = self._read_available()
+        except BaseException:
+            # Ctrl-C may have dropped bytes that were received. The next read would wait for them forever.
+            self.close()
+            raise
+        if event is not None:
+            self._wait(event)
+
+    def _read_available(self) -> int | None:
+        """Take in what has arrived. Returns the event to wait for if nothing has. Raises OperationalError."""
+        space = self._splitter.space
         with self._use:
             try:
-                data = self._socket.recv(_READ_BYTES)
+                read = self._socket.recv(self._read_bytes) if space is None else self._socket.recv_into(space)
             except (BlockingIOError, ssl.SSLWantReadError):
-                data = None
+                return select.POLLIN
             except ssl.SSLWantWriteError:
-                data, event = None, select.POLLOUT
+                return select.POLLOUT
             except (OSError, ValueError) as error:
                 raise _lost(error) from None
-        if data is None:
-            self._wait(event)
-            return
-        if not data:
+        if not read:
             raise _lost(None)
-        first, *others = data.split(b"\n")
-        if others:
-            self._lines, self._next = [b"".join([*self._pieces, first]), *others[:-1]], 0
-            self._pieces = [others[-1]] if others[-1] else []
+        if isinstance(read, int):
+            self._received += self._splitter.filled(read)
+            self._read_bytes = _AFTER_FRAME_BYTES
         else:
-            self._pieces.append(first)
+            self._received += self._splitter.feed(read)
+            self._read_bytes = _READ_BYTES
+        return None
 
     def _wait(self, event: int) -> None:
         """Wait until the socket can be read or written. Raises OperationalError."""

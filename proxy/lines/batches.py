@@ -1,22 +1,25 @@
-"""Rows as Arrow in lines: each line has one Arrow stream in base64, so that all that moves lines can move these.
+"""Rows as Arrow in the line protocol: each batch is one complete Arrow stream.
 
+A stream travels in a binary frame or, for a peer that does not know frames, as base64 in a line. Nothing else differs.
 Leaves to others: whether what a client sends can be trusted (`checking.py`).
 """
 
 from __future__ import annotations
 
+import json
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 
 import pyarrow as pa
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.storage.rows import packed, unpacked, without_views
+from duckraft.engine.storage.rows import Piece, stream_pieces, unpacked, without_views
 
-from .requests import rows_line
+from .framing import Frame, frame_header
+from .requests import rows_request
 
 _PIECE_BYTES = 2 << 20
-"""About so many bytes of rows go into a line of a client."""
+"""About so many bytes of rows go into one request of a client."""
 
 
 def told_schema(schema: pa.Schema) -> str:
@@ -29,18 +32,22 @@ def read_schema(told: str) -> pa.Schema:
     return pa.ipc.read_schema(pa.py_buffer(b64decode(told)))
 
 
-def reply_line(batch: pa.RecordBatch) -> bytes:
-    """A batch of a result as a line."""
-    return b'[["' + b64encode(packed(batch)) + b'"]]\n'
+def batch_reply(batch: pa.RecordBatch, *, frames: bool) -> tuple[bytes, *tuple[Piece, ...]]:
+    """A batch of a result as the pieces of a frame, which share the batch's memory, or as a line."""
+    stream = stream_pieces([batch])
+    return (frame_header(stream), *stream) if frames else (b'[["%b"]]\n' % b64encode(b"".join(stream)),)
 
 
-def read_batches(text: str) -> Iterator[pa.RecordBatch]:
-    """The rows in the one value of a `reply_line`."""
-    return unpacked(b64decode(text))
+def read_batches(reply: bytes | Frame) -> list[pa.RecordBatch]:
+    """The rows of a `batch_reply`; those of a frame stay in its memory. Raises ValueError if it has no Arrow stream."""
+    try:
+        return list(unpacked(reply if isinstance(reply, Frame) else b64decode(json.loads(reply)[0][0])))
+    except (pa.ArrowException, OSError, LookupError, TypeError) as error:
+        raise ValueError(str(error)) from None
 
 
-def request_lines(rows: pa.RecordBatchReader, max_line_bytes: int) -> Iterator[bytes]:
-    """All rows as lines that go ahead of a statement. Raises ProgrammingError (54000) if one fits into none."""
+def rows_requests(rows: pa.RecordBatchReader, max_bytes: int, *, frames: bool) -> Iterator[bytes]:
+    """All rows as requests that go ahead of a statement. Raises ProgrammingError (54000) if one fits into none."""
     is_empty = True
     for batch in rows:
         if not batch.num_rows:
@@ -49,22 +56,22 @@ def request_lines(rows: pa.RecordBatchReader, max_line_bytes: int) -> Iterator[b
         whole = without_views(batch)
         step = max(whole.num_rows * _PIECE_BYTES // max(whole.nbytes, 1), 1)
         for start in range(0, whole.num_rows, step):
-            yield from _fitting(whole.slice(start, step), max_line_bytes)
+            yield from _fitting(whole.slice(start, step), max_bytes, frames)
     if is_empty:
-        yield rows_line(rows.schema.serialize().to_pybytes())
+        yield rows_request([rows.schema.serialize()], frames=frames)
 
 
-def _fitting(batch: pa.RecordBatch, max_line_bytes: int) -> Iterator[bytes]:
-    line = rows_line(packed(batch))
-    if len(line) <= max_line_bytes:
-        yield line
+def _fitting(batch: pa.RecordBatch, max_bytes: int, frames: bool) -> Iterator[bytes]:
+    request = rows_request(stream_pieces([batch]), frames=frames)
+    if len(request) <= max_bytes:
+        yield request
     elif batch.num_rows > 1:
         half = batch.num_rows // 2
-        yield from _fitting(batch.slice(0, half), max_line_bytes)
-        yield from _fitting(batch.slice(half), max_line_bytes)
+        yield from _fitting(batch.slice(0, half), max_bytes, frames)
+        yield from _fitting(batch.slice(half), max_bytes, frames)
     else:
         raise ProgrammingError(
-            f"one row takes {len(line):,} bytes on its way, and the server takes {max_line_bytes:,}",
+            f"one row takes {len(request):,} bytes on its way, and the server takes {max_bytes:,}",
             sqlstate="54000",
             hint="Write the rows to a Parquet file that the server can read.",
         )

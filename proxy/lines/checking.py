@@ -22,7 +22,7 @@ _END_OF_DAY = {"us": 86_400 * 10**6, "ns": 86_400 * 10**9}
 _HEADER, _DICTIONARY_DATA, _COMPRESSION = 2, 1, 3
 
 
-def checked_schema(stream: bytes) -> pa.Schema:
+def checked_schema(stream: bytes | memoryview) -> pa.Schema:
     """The schema of an Arrow stream that is sound. Raises DataError (22P03), NotSupportedError."""
     try:
         for message in pa.ipc.MessageReader.open_stream(pa.py_buffer(stream)):

@@ -1,7 +1,7 @@
 """A client of the line protocol: encryption, log-in, then its statements, one after the other.
 
 Promises: requests are answered in the order in which they came, but for pings and cancels, which do not wait; what is
-sent from elsewhere than the worker stands between lines, never inside one.
+sent from elsewhere than the worker stands between lines and frames, never inside one.
 Leaves to others: reading lines (`requests.py`), the order of requests (`states.py`), how replies look (`replies.py`).
 """
 
@@ -37,7 +37,9 @@ from ..authentication import Exchange
 from ..connection import Connection, ConnectionLost
 from ..log_ins import came_too_early
 from ..server import RUN_WHILE_PAUSED
+from ..speaking import Fatal
 from . import replies, requests
+from .framing import Frame
 from .holding import AHEAD_BYTES, Held
 from .rows import row_encoder
 from .states import State, after
@@ -117,13 +119,15 @@ class LinesConnection(Connection[Message]):
         """The requests that are complete."""
         found = self._reader.feed(data)
         begins = next((index for index, one in enumerate(found) if isinstance(one, requests.StartTls)), None)
-        if begins is not None and (begins + 1 < len(found) or not self._reader.is_between_lines):
+        if begins is not None and (begins + 1 < len(found) or not self._reader.splitter.is_at_boundary):
             raise OperationalError("something stands behind starttls that is not encrypted", sqlstate="08P01")
         return [self._enqueued(one) for one in found]
 
     def eof_received(self) -> bool:
         """The client sends nothing more: its last line may lack the line break."""
-        if not self._reader.is_between_lines:
+        if self._reader.splitter.is_in_frame:
+            self._put([Fatal(OperationalError("the connection ended inside a frame", sqlstate="08P01"))])
+        elif not self._reader.splitter.is_at_boundary:
             self._put(self._messages(b"\n"))
         self.server.loop.call_later(PROBE_S, self._probe)
         return super().eof_received()
@@ -354,7 +358,7 @@ class LinesConnection(Connection[Message]):
             self._access.record(self.client(), "log-in")
             self._login = replace(self._login, password=None, scram=None)
         self._state = State.READY
-        self._reader.max_line_bytes = self._max_line_bytes
+        self._reader.splitter.max_bytes = self._max_line_bytes
         self.logged_in()
         self.send(replies.welcome(self._user, scram))
 
@@ -374,7 +378,7 @@ class LinesConnection(Connection[Message]):
         except Error as error:
             self.send(replies.error(request.id, error, self._transaction))
 
-    def _keep(self, data: bytes) -> None:
+    def _keep(self, data: bytes | Frame) -> None:
         if not data:
             self._forget_rows()
             return
@@ -526,7 +530,7 @@ class LinesConnection(Connection[Message]):
         return count
 
     def _send_batches(self, job: Job, result: Result) -> int:
-        from .batches import reply_line, told_schema  # Late: it needs Arrow.
+        from .batches import batch_reply, told_schema  # Late: it needs Arrow.
 
         reader, notices = result.fetch_record_batch(), self.session.take_notices()
         schema = told_schema(reader.schema)
@@ -536,7 +540,7 @@ class LinesConnection(Connection[Message]):
         count = 0
         for batch in result.batches():
             check_cancelled(job)
-            self.send(reply_line(batch))
+            self.send(*batch_reply(batch, frames=job.request.frames))
             count += batch.num_rows
         return count
 

@@ -36,6 +36,7 @@ def greeting(
             "starttls": can_encrypt,
             "max_line_bytes": max_line_bytes,
             "arrow": True,
+            "frames": True,
         }
     )
 

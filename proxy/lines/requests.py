@@ -1,9 +1,10 @@
 """What a client of the line protocol sends: bytes in, requests out.
 
-Promises: a line longer than the limit is never kept; a line that is no request is given as `Malformed`, in its place
-among the others, so that what stands before and behind it is answered. What a browser sends is not taken for SQL: any
-page that somebody looks at could use a server on the same machine by it.
-Leaves to others: when which request is taken (`states.py`), what it does (`connection.py`).
+Promises: a line that is no request is given as `Malformed`, in its place among the others, so that what stands before
+and behind it is answered. What a browser sends is not taken for SQL: any page that somebody looks at could use a server
+on the same machine by it.
+Leaves to others: where lines and frames end (`framing.py`), when which request is taken (`states.py`), what it does
+(`connection.py`).
 """
 
 from __future__ import annotations
@@ -11,13 +12,17 @@ from __future__ import annotations
 import json
 import re
 from base64 import b64encode
-from collections.abc import Callable
-from typing import Any, NoReturn, TypeAlias
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from duckraft.engine.errors import DataError, Error, OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 
+from .framing import Frame, Splitter, frame_header
 from .rows import read_described
+
+if TYPE_CHECKING:
+    from duckraft.engine.storage.rows import Piece
 
 Id: TypeAlias = str | int | None
 """How a client calls a request; None if it does not."""
@@ -42,7 +47,7 @@ class Statements:
     exact: whether moments and intervals come as the texts that DuckDB prints. arrow: PLAIN or LOSSLESS if rows
     are to come as Arrow. exchange: which rows of other nodes it reads, or how its own are offered to them.
     casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/results/lossless.py`. hold: whether
-    rows may wait for a Fetch.
+    rows may wait for a Fetch. frames: whether Arrow is sent in binary frames instead of base64.
     """
 
     id: Id
@@ -54,6 +59,7 @@ class Statements:
     exchange: dict[str, Any] | None = None
     casts: bool = False
     hold: bool = False
+    frames: bool = False
 
 
 AHEAD_ROWS = 16_384
@@ -121,63 +127,48 @@ class Malformed:
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """Rows for a statement that is still to come. data: Arrow in base64; empty to forget them."""
+    """Rows for a statement that is still to come.
 
-    data: bytes
+    data: an Arrow stream, as the body of a frame or as the base64 text of a line; empty to forget the rows so far.
+    """
+
+    data: bytes | Frame
 
 
 Request: TypeAlias = Statements | Rows | Undefined | Cancel | Ping | StartTls | Login | Response | Malformed
 
 
 class Reader:
-    """Cuts a stream into lines and reads them. max_line_bytes: without its line break. read: what a line is."""
+    """Reads the requests in a stream of bytes. max_line_bytes: of frames too. read: what a line is."""
 
     def __init__(self, max_line_bytes: int, read: Callable[[bytes], Request | None] | None = None) -> None:
-        self.max_line_bytes = max_line_bytes
+        self.splitter = Splitter(max_line_bytes)
         self._read = read or read_line
-        self._begun = bytearray()
 
     def feed(self, data: bytes) -> list[Request]:
         """The requests that are complete with these bytes.
 
-        Raises OperationalError for what ends the connection: a line that is too long (54000), or HTTP (08P01).
+        Raises OperationalError for what ends the connection: a line or frame that is too long (54000), or HTTP (08P01).
         """
-        *lines, rest = data.split(b"\n")
-        if lines:
-            if self._begun:
-                lines[0] = bytes(self._begun) + lines[0]
-                self._begun.clear()
-            if any(len(line) > self.max_line_bytes for line in lines):
-                self._refuse()
-            if any(b" HTTP/1." in line and _HTTP.fullmatch(line) for line in lines):
-                raise OperationalError(
-                    "this is the line protocol, not HTTP",
-                    sqlstate="08P01",
-                    hint="The page for browsers is at the address that --http gives.",
-                )
-        if rest:
-            self._begun += rest
-            if len(self._begun) > self.max_line_bytes:
-                self._refuse()
-        return [request for line in lines if (request := self._read(line)) is not None]
+        return [request for one in self.splitter.feed(data) if (request := self._request(one)) is not None]
 
-    @property
-    def is_between_lines(self) -> bool:
-        """Whether nothing of an unfinished line has come."""
-        return not self._begun
-
-    def _refuse(self) -> NoReturn:
-        self._begun.clear()
-        raise OperationalError(
-            f"a line is longer than {self.max_line_bytes:,} bytes",
-            sqlstate="54000",
-            hint="Send values as parameters of several statements.",
-        )
+    def _request(self, received: bytes | Frame) -> Request | None:
+        if isinstance(received, Frame):
+            return Rows(received)
+        if b" HTTP/1." in received and _HTTP.fullmatch(received):
+            raise OperationalError(
+                "this is the line protocol, not HTTP",
+                sqlstate="08P01",
+                hint="The page for browsers is at the address that --http gives.",
+            )
+        return self._read(received)
 
 
-def rows_line(stream: bytes) -> bytes:
-    """An Arrow stream as a line that goes ahead of a statement. Without bytes, it takes back those before it."""
-    return _ROWS_START + b64encode(stream) + _ROWS_END + b"\n"
+def rows_request(stream: Sequence[Piece], *, frames: bool) -> bytes:
+    """An Arrow stream that goes ahead of a statement, as a frame or a line. An empty one takes back those before it."""
+    if frames:
+        return b"".join((frame_header(stream), *stream))
+    return b"%b%b%b\n" % (_ROWS_START, b64encode(b"".join(stream)), _ROWS_END)
 
 
 def read_line(line: bytes) -> Request | None:
@@ -265,6 +256,7 @@ def _statements(fields: dict[str, Any]) -> Statements:
         _flag(fields, "exact"),
         _arrow(fields),
         hold=_flag(fields, "hold"),
+        frames=_flag(fields, "frames"),
     )
 
 
@@ -272,7 +264,7 @@ def _fetch(fields: dict[str, Any]) -> Fetch:
     wishes = _statements({**fields, "sql": ""})
     if wishes.arrow == LOSSLESS:
         raise _protocol_error(f'rows that are held come as values, or as Arrow that is "{PLAIN}"')
-    return Fetch(wishes.id, "", rows_per_line=wishes.rows_per_line, arrow=wishes.arrow)
+    return Fetch(wishes.id, "", rows_per_line=wishes.rows_per_line, arrow=wishes.arrow, frames=wishes.frames)
 
 
 def _flag(fields: dict[str, Any], name: str) -> bool:

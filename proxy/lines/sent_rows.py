@@ -18,6 +18,7 @@ from duckraft.engine.storage.directory import file_error
 from duckraft.engine.storage.rows import unpacked
 
 from .checking import checked_schema
+from .framing import Frame
 
 _IN_MEMORY_BYTES = 8 << 20
 _LENGTH_BYTES = 4
@@ -33,12 +34,12 @@ class SentRows:
         self._schema: pa.Schema | None = None
         self._failure: Error | None = None
 
-    def add(self, data: bytes) -> None:
-        """Keep an Arrow stream in base64. What is wrong with it is raised by `reader`."""
+    def add(self, data: bytes | Frame) -> None:
+        """Keep an Arrow stream: the body of a frame, or base64. What is wrong with it is raised by `reader`."""
         if self._failure is not None:
             return
         try:
-            self._keep(binascii.a2b_base64(data, strict_mode=True))
+            self._keep(data if isinstance(data, Frame) else binascii.a2b_base64(data, strict_mode=True))
         except binascii.Error as error:
             self.fail(DataError(f"the rows that were sent are not base64: {error}", sqlstate="22P03"))
         except OSError as error:
@@ -61,8 +62,8 @@ class SentRows:
         """Give them up. Closing twice is fine."""
         self._file.close()
 
-    def _keep(self, stream: bytes) -> None:
-        schema = pa.ipc.open_stream(stream).schema if self._is_trusted else checked_schema(stream)
+    def _keep(self, stream: bytes | Frame) -> None:
+        schema = _schema_of(stream) if self._is_trusted else checked_schema(stream)
         if self._schema is None:
             self._schema = schema
         elif not schema.equals(self._schema):
@@ -77,3 +78,11 @@ class SentRows:
                 yield from unpacked(self._file.read(int.from_bytes(length)))
         except OSError as error:
             raise file_error(error, _FAILED) from None
+
+
+def _schema_of(stream: bytes | Frame) -> pa.Schema:
+    """The schema of a stream from another node, whose values need no check. Raises DataError (22P03)."""
+    try:
+        return pa.ipc.open_stream(pa.py_buffer(stream)).schema
+    except (pa.ArrowException, OSError) as error:
+        raise DataError(f"the rows that were sent are no sound Arrow: {error}", sqlstate="22P03") from None

@@ -16,6 +16,7 @@ from duckraft.engine.storage.log_clock import LogClock
 
 from ..client.target import Target
 from ..client.wire import Wire
+from ..lines.framing import Frame
 
 CLOCK = LogClock()
 """That of this process, which runs one node."""
@@ -31,7 +32,7 @@ class Carrier:
         self._told_us = 0
 
     def before(self, lines: bytes) -> bytes:
-        """What is to be sent for these lines."""
+        """What is to be sent for these lines or frames."""
         time_us = self._clock.last_us
         if time_us <= self._told_us:
             return lines
@@ -59,8 +60,8 @@ class CarryingWire(Wire):
         """As `Wire.send`."""
         super().send(self._carrier.before(data))
 
-    def line(self) -> bytes:
-        """As `Wire.line`."""
-        while self._carrier.takes(line := super().line()):
+    def receive(self) -> bytes | Frame:
+        """As `Wire.receive`."""
+        while isinstance(found := super().receive(), bytes) and self._carrier.takes(found):
             pass
-        return line
+        return found

@@ -19,6 +19,7 @@ import socket
 import weakref
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -32,7 +33,7 @@ from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
 from duckraft.engine.running.holding import refusal
 from duckraft.engine.sql.statement import Statement
-from duckraft.engine.storage.rows import HANDED_IN, arrow_rows
+from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces
 from duckraft.engine.types import Parameters
 
 from ..client.session import RemoteSession
@@ -50,8 +51,8 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_SERVICE, _WITHOUT_ROWS = "session-with-rows", "session"
-"""The second is what nodes of earlier versions know and ask for."""
+_WITH_FRAMES, _WITH_ROWS, _WITHOUT_ROWS = "session-with-frames", "session-with-rows", "session"
+"""The names of the socket, newest first. There is no greeting: the name that a node accepts says what it supports."""
 _EXCHANGES = b'{"exchange": '
 """How that of a statement begins which offers its rows to other nodes, or reads theirs."""
 _CASTS = b'{"casts": true, '
@@ -71,7 +72,7 @@ class NodeSessions:
         self._server: Future[Server] = Future()
         self._opened: dict[int, weakref.WeakSet[NodeSession]] = {}
         """Those at other nodes, by the node's number."""
-        for service in (_SERVICE, _WITHOUT_ROWS):
+        for service in (_WITH_FRAMES, _WITH_ROWS, _WITHOUT_ROWS):
             links.serve_sockets(service, self._take)
 
     def serve(self, server: Server) -> None:
@@ -92,14 +93,8 @@ class NodeSessions:
             del told["identity"]  # Nodes of earlier versions know no other one, nor this field.
         if not client.is_reader:
             del told["is_reader"]
-        argument = json.dumps(told).encode()
-        takes_rows = True
         try:
-            try:
-                connected = self._links.open_socket(node, _SERVICE, argument, timeout_s)
-            except ProgrammingError:  # It does not know that.
-                takes_rows = False
-                connected = self._links.open_socket(node, _WITHOUT_ROWS, argument, timeout_s)
+            connected, service = self._connect(node, json.dumps(told).encode(), timeout_s)
         except OperationalError as error:
             raise OperationalError(
                 error.message, sqlstate="57P03", detail=error.detail, hint=error.hint, retryable=True
@@ -107,10 +102,18 @@ class NodeSessions:
         connected.setblocking(False)
         wire = CarryingWire(Target(f"node-{node}", sslmode="disable"), connected)
         wire.established()
-        wire.max_line_bytes, wire.takes_arrow = _LINE_BYTES_MAX, takes_rows
-        session = NodeSession(wire, takes_rows=takes_rows)
+        wire.max_line_bytes = _LINE_BYTES_MAX
+        wire.takes_arrow, wire.takes_frames = service != _WITHOUT_ROWS, service == _WITH_FRAMES
+        session = NodeSession(wire, takes_rows=wire.takes_arrow)
         self._opened.setdefault(node, weakref.WeakSet()).add(session)
         return session
+
+    def _connect(self, node: int, argument: bytes, timeout_s: float) -> tuple[socket.socket, str]:
+        """The newest kind of socket that a node knows, and its name. Raises errors.Error."""
+        for service in (_WITH_FRAMES, _WITH_ROWS):
+            with suppress(ProgrammingError):  # It does not know this name.
+                return self._links.open_socket(node, service, argument, timeout_s), service
+        return self._links.open_socket(node, _WITHOUT_ROWS, argument, timeout_s), _WITHOUT_ROWS
 
     def has_some(self, node: int) -> bool:
         """Whether there are open ones at a node."""
@@ -180,7 +183,11 @@ class NodeSession(RemoteSession):
         """Send some rows ahead: the next statement reads all of them as the table HANDED_IN. None: forget them."""
         if rows is None:
             self.set_aside()  # Else both ends might wait for the other one to read.
-        self._send(requests.rows_line(b"" if rows is None else arrow_rows([rows]).data))
+        frames = self._wire.takes_frames
+        # LZ4 costs more than it saves in a frame, unless a single huge value would not fit otherwise.
+        compresses = rows is not None and (not frames or rows.nbytes > _LINE_BYTES_MAX // 2)
+        stream = [] if rows is None else stream_pieces([rows], compresses=compresses)
+        self._send(requests.rows_request(stream, frames=frames))
 
     def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
         """Run a query there, whose rows other nodes can fetch then. Raises errors.Error."""
@@ -235,9 +242,9 @@ class NodeConnection(LinesConnection):
     def _read(self, line: bytes) -> requests.Request | None:
         return None if self._carrier.takes(line) else _read_line(line)
 
-    def send(self, data: bytes) -> None:
-        """As `Connection.send`, for whole lines."""
-        super().send(self._carrier.before(data))
+    def send(self, data: bytes, *more: Piece) -> None:
+        """As `Connection.send`, for whole lines and frames."""
+        super().send(self._carrier.before(data), *more)
 
     def greet(self) -> None:
         """Nothing has to be said, since both ends know each other."""

@@ -291,7 +291,7 @@ def test_an_interrupted_statement_does_not_confuse_the_next(
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patched:
-        patched.setattr(remote._wire, "line", interrupted)
+        patched.setattr(remote._wire, "receive", interrupted)
         with pytest.raises(KeyboardInterrupt):
             remote.execute("SELECT 1")
     assert remote.execute("SELECT 2").fetchall() == [(2,)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pyarrow as pa
 import pytest
@@ -12,6 +13,9 @@ from duckraft.engine.errors import DataError, NotSupportedError, ProgrammingErro
 from duckraft.engine.results.opening import Always, always, exactly
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
+from duckraft.proxy.lines.framing import MARKER, Frame
+from duckraft.proxy.tls import server_context
+from tests.proxy.certificates import make_certificate
 from tests.proxy.serving import serving
 
 INSERT = 'INSERT INTO t FROM "rows handed in"'
@@ -30,9 +34,12 @@ def url(database: Database) -> Iterator[str]:
         yield f"duckraft://ada@127.0.0.1:{running.port}"
 
 
-@pytest.fixture
-def remote(url: str) -> Iterator[RemoteSession]:
+@pytest.fixture(params=["frames", "base64"])
+def remote(url: str, request: pytest.FixtureRequest) -> Iterator[RemoteSession]:
+    """A current client, and one that behaves as if either side did not know frames."""
     with connect_remote(url) as database, database.session() as session:
+        assert session._wire.takes_frames
+        session._wire.takes_frames = request.param == "frames"
         session.execute(TABLE)
         yield session
 
@@ -56,6 +63,39 @@ def test_every_type_comes_as_the_same_arrow_as_embedded(
     assert result.comes_as_arrow
     with database.session() as embedded:
         assert result.fetch_arrow_table().equals(embedded.execute(query, arrow=wish).fetch_arrow_table())
+
+
+@pytest.mark.parametrize("wish", [always, None], ids=["asked", "held"])
+def test_current_peers_use_no_base64(
+    remote: RemoteSession, monkeypatch: pytest.MonkeyPatch, wish: Always | None
+) -> None:
+    sent, received = [], []
+    send, receive = remote._wire.send, remote._wire.receive
+    monkeypatch.setattr(remote._wire, "send", lambda data: sent.append(data) or send(data))
+    monkeypatch.setattr(remote._wire, "receive", lambda: received.append(receive()) or received[-1])
+    remote.execute(INSERT, None, rows(40_000).to_reader())
+    assert remote.execute("FROM t ORDER BY id", arrow=wish).fetch_arrow_table() == rows(40_000)
+    frames = remote._wire.takes_frames
+    assert sent[0].startswith(MARKER) == frames
+    assert {isinstance(one, Frame) for one in received if one[:3] == b'[["' or isinstance(one, Frame)} == {
+        frames
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sslmode", ["disable", "require"])
+def test_frames_of_thousands_of_buffers_arrive_whole(
+    database: Database, tmp_path: Path, sslmode: str
+) -> None:
+    """More pieces than one vectored write takes, and more bytes than the socket holds."""
+    table = pa.table({f"c{at}": [None, "", f"value {at}"] * 1000 for at in range(600)})
+    with (
+        serving(database, LinesConnection, tls=server_context(*make_certificate(tmp_path))) as running,
+        connect_remote(f"duckraft://ada@127.0.0.1:{running.port}?sslmode={sslmode}") as server,
+        server.session() as session,
+    ):
+        result = session.execute('FROM "rows handed in"', None, table.to_reader(), arrow=always)
+        assert result.fetch_arrow_table() == table
 
 
 def test_batches_stay_readable_while_other_statements_run(remote: RemoteSession) -> None:
@@ -110,7 +150,7 @@ def test_none_count_of_rows_that_do_not_come_to_their_end(remote: RemoteSession,
 
 def test_a_row_that_fits_into_no_line_is_refused(remote: RemoteSession) -> None:
     with pytest.raises(ProgrammingError, match="one row takes") as caught:
-        remote.execute(INSERT, None, rows(1, 13 << 20).to_reader())
+        remote.execute(INSERT, None, rows(1, 16 << 20).to_reader())
     assert (caught.value.sqlstate, count(remote)) == ("54000", 0)
 
 

@@ -6,17 +6,21 @@ import json
 import socket
 import ssl
 import threading
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.storage.rows import packed
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines import connection
 from duckraft.proxy.lines.connection import LinesConnection
+from duckraft.proxy.lines.framing import MARKER
 from duckraft.proxy.server import Address
 from duckraft.proxy.tls import server_context
 from tests.engine.running.support import until
@@ -44,6 +48,11 @@ class Client:
         """The next reply; None at the end."""
         line = self._file.readline()
         return json.loads(line) if line else None
+
+    def frame(self) -> bytes:
+        """The body of the next reply, which is a frame."""
+        assert self._file.read(4) == b"\x00\x41\x52\x57"
+        return self._file.read(int.from_bytes(self._file.read(8), "little"))
 
     def error(self) -> str:
         """The SQLSTATE of the next reply, which is an error."""
@@ -105,7 +114,8 @@ def test_the_greeting_says_what_is_spoken(running: Serving) -> None:
         greeting = client.read()
     assert greeting.pop("duckraft")
     assert greeting == {
-        "protocol": 1, "login": [], "encrypted": False, "starttls": False, "max_line_bytes": 16 << 20, "arrow": True
+        "protocol": 1, "login": [], "encrypted": False, "starttls": False, "max_line_bytes": 16 << 20,
+        "arrow": True, "frames": True,
     }  # fmt: skip
 
 
@@ -365,6 +375,68 @@ def test_a_second_log_in_is_refused_and_changes_nothing(running: Serving) -> Non
     assert welcome == {"welcome": {"user": ""}}
     assert second["error"]["sqlstate"] == third["error"]["sqlstate"] == "08P01"
     assert answer[1] == [1]
+
+
+# Binary frames.
+
+HANDED_IN = 'FROM "rows handed in"'
+STREAM = packed(pa.record_batch({"a": [10, 0]}))
+
+
+def framed(body: bytes, length: int | None = None) -> bytes:
+    return MARKER + (len(body) if length is None else length).to_bytes(8, "little") + body
+
+
+def test_arrow_comes_in_frames_only_if_the_request_asks_for_them(client: Client) -> None:
+    request = {"sql": "SELECT 1 AS a", "arrow": "plain"}
+    client.send({**request, "frames": True}, request, {"sql": "SELECT 2", "frames": True})
+    assert "schema" in client.read()
+    stream = client.frame()
+    assert pa.ipc.open_stream(stream).read_all().to_pylist() == [{"a": 1}]
+    _, _, line, _, _, values, _ = client.rest()
+    assert (line, values) == ([[b64encode(stream).decode()]], [2])
+
+
+def test_rows_go_ahead_in_frames_and_an_empty_one_takes_them_back(client: Client) -> None:
+    client.socket.sendall(framed(STREAM) + framed(b"") + framed(STREAM))
+    client.send({"rows": b64encode(STREAM).decode()}, HANDED_IN)
+    assert client.rest()[1:-1] == [[10], [0], [10], [0]]
+
+
+@pytest.mark.parametrize("body", [b"no Arrow", STREAM[:-16]], ids=["garbage", "cut"])
+def test_a_frame_without_valid_arrow_fails_its_statement_only(client: Client, body: bytes) -> None:
+    client.socket.sendall(framed(STREAM) + framed(body))
+    client.send(HANDED_IN, "SELECT 1")
+    assert client.error() == "22P03"
+    assert client.rest()[1] == [1]
+
+
+@pytest.mark.parametrize("cut", [4, 11, 12, 100])
+def test_a_truncated_frame_is_reported(client: Client, cut: int) -> None:
+    client.socket.sendall(framed(STREAM)[:cut])
+    (only,) = client.rest()
+    assert (only["error"]["sqlstate"], only["error"]["message"]) == (
+        "08P01",
+        "the connection ended inside a frame",
+    )
+
+
+def test_an_oversized_frame_ends_the_connection_at_its_header(client: Client) -> None:
+    client.socket.sendall(framed(b"", (16 << 20) + 1))
+    assert (
+        client.read()["error"]["message"]
+        == "a frame of 16,777,217 bytes exceeds the limit of 16,777,216 bytes"
+    )
+    assert client.read() is None
+
+
+@pytest.mark.parametrize(
+    ("sent", "sqlstate"), [(framed(STREAM), "28000"), (framed(b"", 1 << 17), "54000")], ids=["small", "large"]
+)
+def test_no_frame_is_taken_before_the_log_in(guarded: Database, sent: bytes, sqlstate: str) -> None:
+    with serving(guarded, LinesConnection) as running, connected(running) as client:
+        client.socket.sendall(sent)
+        assert (client.error(), client.read()) == (sqlstate, None)
 
 
 # Encryption.

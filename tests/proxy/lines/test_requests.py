@@ -99,7 +99,7 @@ def test_it_does_not_matter_how_the_bytes_arrive(cuts: list[int]) -> None:
         found += reader.feed(stream[start:cut])
         start = max(cut, start)
     assert found == [read for line in LINES if (read := read_line(line)) is not None]
-    assert reader.is_between_lines
+    assert reader.splitter.is_at_boundary
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ def test_a_clock_that_is_behind_goes_on_from_the_other_one_and_tells_nothing_twi
         assert carrier.before(b"first\n") == b"first\n"  # No archive is set.
         ahead.next_us()
         there.sendall(carrier.before(b"second\n") + carrier.before(b"third\n"))
-        assert (wire.line(), wire.line()) == (b"second", b"third")
+        assert (wire.receive(), wire.receive()) == (b"second", b"third")
         wire.send(b"a\n")
         assert behind.next_us() == 901
         wire.send(b"b\n")

@@ -139,11 +139,25 @@ def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
 @pytest.mark.quick
 def test_a_node_of_an_earlier_version_gets_none(pair: Pair) -> None:
     services = pair.there._links._services
-    del services._sockets["session-with-rows"]
+    del services._sockets["session-with-frames"], services._sockets["session-with-rows"]
     pair.there.serve(pair.running.server)
     with pair.here.open(2, BOB, 10) as session:
         assert not session.takes_rows
         assert session.execute("SELECT 1").fetchall() == [(1,)]
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("knows_frames", [True, False])
+def test_arrow_travels_in_frames_if_the_other_node_knows_them(pair: Pair, knows_frames: bool) -> None:
+    if not knows_frames:
+        del pair.there._links._services._sockets["session-with-frames"]
+    pair.there.serve(pair.running.server)
+    rows = batch(*range(50_000))
+    with pair.here.open(2, BOB, 10) as session:
+        assert (session.takes_rows, session._wire.takes_frames) == (True, knows_frames)
+        session.hand_in(rows)
+        found = session.execute('FROM "rows handed in"', arrow=exactly).fetch_arrow_table()
+    assert found == pa.table(rows)
 
 
 def test_it_works_for_the_client_of_the_other_node_with_the_rights_of_its_user(serving_pair: Pair) -> None:

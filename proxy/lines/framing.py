@@ -1,0 +1,136 @@
+"""The framing of the line protocol, in both directions: lines, and binary frames between them.
+
+    00 41 52 57    the marker; no valid line has a zero byte
+    8 bytes        the length of the body, little-endian
+    the body       an Arrow IPC stream
+
+Promises: the result does not depend on how the bytes arrive. A line or frame over its limit is refused before it is
+buffered. The body of a frame is written once, into the memory that Arrow reads it from.
+Leaves to others: what lines and frames mean (`requests.py`, `batches.py`), and who may send frames (`connection.py`).
+"""
+
+from __future__ import annotations
+
+import struct
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NoReturn, TypeAlias
+
+from duckraft.engine.errors import OperationalError
+
+if TYPE_CHECKING:
+    from duckraft.engine.storage.rows import Piece
+
+Frame: TypeAlias = memoryview
+"""The body of a frame that was received. A line is `bytes`, without its line feed."""
+
+MARKER = b"\0ARW"
+_HEADER = struct.Struct("<4sQ")
+_SMALL_BYTES = 64 << 10
+_MAX_FRAME_BYTES = 64 << 30
+"""The limit where lines have none. A greater length is a damaged one."""
+
+
+def frame_header(body: Sequence[Piece]) -> bytes:
+    """What precedes these pieces in their frame."""
+    return _HEADER.pack(MARKER, sum(map(len, body)))
+
+
+class Splitter:
+    """Cuts a stream of bytes into lines and frames. max_bytes: of a line without its line feed, and of a body."""
+
+    def __init__(self, max_bytes: int = sys.maxsize) -> None:
+        self.max_bytes = max_bytes
+        self._begun = bytearray()
+        """An incomplete line, or an incomplete header of a frame."""
+        self._body: Frame | None = None
+        self._filled = 0
+
+    @property
+    def is_at_boundary(self) -> bool:
+        """Whether no line or frame is incomplete."""
+        return not self._begun and self._body is None
+
+    @property
+    def is_in_frame(self) -> bool:
+        """Whether a frame is incomplete."""
+        return self._body is not None or self._begun.startswith(MARKER)
+
+    @property
+    def space(self) -> memoryview | None:
+        """The missing part of an incomplete body. A caller may receive into it and call `filled`, to save a copy."""
+        return None if self._body is None else self._body[self._filled :]
+
+    def filled(self, count: int) -> list[bytes | Frame]:
+        """So many bytes were written to `space`. Returns the frame if they complete it."""
+        self._filled += count
+        body = self._body
+        if body is None or self._filled < len(body):
+            return []
+        self._body, self._filled = None, 0
+        return [body]
+
+    def feed(self, data: bytes) -> list[bytes | Frame]:
+        """The lines and frames that these bytes complete. Raises OperationalError (54000) for one that is too long."""
+        if self._begun and MARKER.startswith(self._begun[: len(MARKER)]):
+            data = bytes(self._begun) + data
+            self._begun.clear()
+        found: list[bytes | Frame] = []
+        at = 0
+        while at < len(data):
+            if (space := self.space) is not None:
+                count = min(len(space), len(data) - at)
+                space[:count] = memoryview(data)[at : at + count]
+                found += self.filled(count)
+                at += count
+            elif self._begun or not MARKER.startswith(data[at : at + len(MARKER)]):
+                end = data.find(b"\n\0", at) + 1 or len(data)
+                found += self._lines(data[at:end])
+                at = end
+            elif len(data) - at < _HEADER.size:
+                self._begun += data[at:]
+                break
+            else:
+                self._body = self._allocate(_HEADER.unpack_from(data, at)[1])
+                found += self.filled(0)  # An empty body is complete already.
+                at += _HEADER.size
+        return found
+
+    def _lines(self, data: bytes) -> list[bytes]:
+        *lines, rest = data.split(b"\n")
+        if lines and self._begun:
+            lines[0] = b"".join((self._begun, lines[0]))
+            self._begun.clear()
+        if len(self._begun) + len(rest) > self.max_bytes or max(map(len, lines), default=0) > self.max_bytes:
+            self._refuse_line()
+        self._begun += rest
+        return lines
+
+    def _refuse_line(self) -> NoReturn:
+        self._begun.clear()
+        raise OperationalError(
+            f"a line is longer than {self.max_bytes:,} bytes",
+            sqlstate="54000",
+            hint="Send values as parameters of several statements.",
+        )
+
+    def _allocate(self, length: int) -> Frame:
+        limit = min(self.max_bytes, _MAX_FRAME_BYTES)
+        if length > limit:
+            raise OperationalError(
+                f"a frame of {length:,} bytes exceeds the limit of {limit:,} bytes",
+                sqlstate="54000",
+                hint="The sender must split its rows into smaller frames.",
+            )
+        if length <= _SMALL_BYTES:
+            return memoryview(bytearray(length))
+        # A new bytearray is zeroed, and its page faults cost three times as much as receiving. Arrow's allocator reuses
+        # pages and does not touch them, so a header without its body takes no memory.
+        import pyarrow as pa
+
+        try:
+            return memoryview(pa.allocate_buffer(length)).cast("B")
+        except MemoryError:
+            raise OperationalError(
+                f"out of memory for a frame of {length:,} bytes", sqlstate="53200"
+            ) from None
