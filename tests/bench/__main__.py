@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import click
@@ -10,6 +9,7 @@ import click
 from tests.cluster.trouble import OF_A_PROCESS, Fault
 
 from . import (
+    analytics,
     cache,
     contention,
     failover,
@@ -24,6 +24,7 @@ from . import (
     load,
     memory,
     nodes,
+    options,
     output,
     overhead,
     partitions,
@@ -52,45 +53,16 @@ from .tpch import data
 from .tpch import grouped as tpch_grouped
 from .tpch import run as tpch_run
 
-_THREADS = os.cpu_count() or 1
-
-_scale = click.option("--scale", default=1.0, show_default=True, help="Scale factor: gigabytes, about.")
-_shards = click.option("--shards", default=4, show_default=True, help="Shards of each table.")
-_threads = click.option("--threads", default=_THREADS, show_default=True, help="Threads of each database.")
-_runs = click.option(
-    "--runs", default=5, show_default=True, type=click.IntRange(min=1), help="Runs of each side."
-)
 _iterations = click.option("--iterations", default=5000, show_default=True, type=click.IntRange(min=100))
-_data = click.option(
-    "--data",
-    "folder",
-    type=click.Path(path_type=Path),
-    help="Folder of the Parquet files; made if it is missing.",
-)
-
-
-class QueryNumbers(click.ParamType[tuple[int, ...]]):
-    """Numbers of queries, with commas between them."""
-
-    name = "n,n,…"
-
-    def convert(
-        self, value: object, param: click.Parameter | None, ctx: click.Context | None
-    ) -> tuple[int, ...]:
-        """Numbers from 1 to 22. Fails with click's usage error."""
-        if isinstance(value, tuple):
-            return value
-        words = str(value).split(",")
-        known = {str(number) for number in data.QUERY_NUMBERS}
-        for word in words:
-            if word.strip() not in known:
-                self.fail(f"{word!r} is not a number from 1 to 22", param, ctx)
-        return tuple(int(word) for word in words)
 
 
 @click.group()
 def main() -> None:
     """Measure the sharded database beside one plain DuckDB."""
+
+
+main.add_command(analytics.tpcds)
+main.add_command(analytics.dashboard)
 
 
 @main.command()
@@ -106,9 +78,9 @@ def report(names: tuple[str, ...], before: str | None, write: bool, verbose: boo
 @main.command()
 @click.argument("names", nargs=-1, type=click.Choice(list(snowflake_data.queries())), metavar="[QUERY]...")
 @click.option("--scale", default=snowflake_run.SCALE, show_default=True)
-@_shards
-@_threads
-@_runs
+@options.shards
+@options.threads
+@options.runs
 def snowflake(names: tuple[str, ...], scale: float, shards: int, threads: int, runs: int) -> None:
     """Analytical queries on a snowflake schema: a ratio for each query and over all."""
     raise SystemExit(0 if snowflake_run.run(scale, shards, threads, runs, names).agreed else 1)
@@ -117,21 +89,21 @@ def snowflake(names: tuple[str, ...], scale: float, shards: int, threads: int, r
 @main.command("memory")
 @click.argument("works", nargs=-1, type=click.Choice(list(memory.WORKS)))
 @click.option("--rows", default=3_000_000, show_default=True, type=click.IntRange(min=1))
-@_shards
-@_threads
+@options.shards
+@options.threads
 def memory_command(works: tuple[str, ...], rows: int, shards: int, threads: int) -> None:
     """The least memory_limit for a sort, a join, a grouping and a load."""
     memory.run(rows, shards, threads, works or list(memory.WORKS))
 
 
 @main.command()
-@_scale
-@_shards
-@_threads
-@_runs
+@options.scale
+@options.shards
+@options.threads
+@options.runs
 @click.option(
     "--queries",
-    type=QueryNumbers(),
+    type=options.QueryNumbers(data.QUERY_NUMBERS),
     default=tuple(data.QUERY_NUMBERS),
     help="Such as 1,6,12; all if not given.",
 )
@@ -153,7 +125,7 @@ def memory_command(works: tuple[str, ...], rows: int, shards: int, threads: int)
 @click.option(
     "--check/--no-check", default=True, show_default=True, help="Compare the answers; exit 1 if any differs."
 )
-@_data
+@options.data
 @click.pass_context
 def tpch(
     context: click.Context,
@@ -181,20 +153,20 @@ def tpch(
 
 
 @main.command("load")
-@_scale
-@_shards
-@_threads
-@_runs
-@_data
+@options.scale
+@options.shards
+@options.threads
+@options.runs
+@options.data
 def load_command(scale: float, shards: int, threads: int, runs: int, folder: Path | None) -> None:
     """Load lineitem from Parquet."""
     load.run(scale, shards, threads, runs, folder or data.default_folder(scale))
 
 
 @main.command("keys")
-@_shards
+@options.shards
 @click.option("--rows", default=1_000_000, show_default=True, type=click.IntRange(min=1000))
-@_runs
+@options.runs
 @_iterations
 def keys_command(shards: int, rows: int, runs: int, iterations: int) -> None:
     """What unique and foreign keys over shards cost: loads, single inserts, look-ups."""
@@ -202,7 +174,7 @@ def keys_command(shards: int, rows: int, runs: int, iterations: int) -> None:
 
 
 @main.command("route")
-@_shards
+@options.shards
 @_iterations
 def route_command(shards: int, iterations: int) -> None:
     """Plan the selection of one row."""
@@ -210,7 +182,7 @@ def route_command(shards: int, iterations: int) -> None:
 
 
 @main.command("cache")
-@_shards
+@options.shards
 @click.option("--rows", default=5_000_000, show_default=True, type=click.IntRange(min=1))
 @click.option("--runs", default=15, show_default=True, type=click.IntRange(min=1))
 def cache_command(shards: int, rows: int, runs: int) -> None:
@@ -219,7 +191,7 @@ def cache_command(shards: int, rows: int, runs: int) -> None:
 
 
 @main.command("point")
-@_shards
+@options.shards
 @click.option("--rows", default=100_000, show_default=True, type=click.IntRange(min=1))
 @_iterations
 def point_command(shards: int, rows: int, iterations: int) -> None:
@@ -236,7 +208,7 @@ def start_command(runs: int) -> None:
 
 @main.command("output")
 @click.argument("cases", nargs=-1, type=click.Choice(list(output.CASES)))
-@_runs
+@options.runs
 def output_command(cases: tuple[str, ...], runs: int) -> None:
     """Print 110,000 rows, beside DuckDB's shell."""
     times = output.run(runs, cases or list(output.CASES)).values()
@@ -256,8 +228,8 @@ def shell_command(context: click.Context, tables: int, runs: int) -> None:
 @click.option("--few", default=4, show_default=True, type=click.IntRange(min=1))
 @click.option("--many", default=256, show_default=True, type=click.IntRange(min=1))
 @click.option("--rows", default=10_000_000, show_default=True, type=click.IntRange(min=1))
-@_threads
-@_runs
+@options.threads
+@options.runs
 def wide_command(few: int, many: int, rows: int, threads: int, runs: int) -> None:
     """The same rows in few shards and in many."""
     wide.run(few, many, rows, threads, runs)
@@ -267,7 +239,7 @@ def wide_command(few: int, many: int, rows: int, threads: int, runs: int) -> Non
 @click.option("--shards", default=8, show_default=True, type=click.IntRange(min=2))
 @click.option("--sessions", default=32, show_default=True, type=click.IntRange(min=1))
 @click.option("--rows", default=2000, show_default=True, type=click.IntRange(min=8), help="Rows of each run.")
-@_runs
+@options.runs
 def write_command(shards: int, sessions: int, rows: int, runs: int) -> None:
     """Insert single rows; change two rows in one transaction."""
     write.run(shards, sessions, rows, runs)
@@ -285,7 +257,7 @@ def contention_command(context: click.Context, shards: int, sessions: int, secon
 
 
 @main.command("stream")
-@_shards
+@options.shards
 @click.option("--rows", default=50_000_000, show_default=True, type=click.IntRange(min=1))
 @click.option("--memory-limit", default="256MB", show_default=True, help="DuckDB's memory_limit.")
 @click.option(
@@ -299,8 +271,8 @@ def stream_command(context: click.Context, shards: int, rows: int, memory_limit:
 
 
 @main.command("frames")
-@_shards
-@_runs
+@options.shards
+@options.runs
 @click.option("--rows", default=1_000_000, show_default=True, type=click.IntRange(min=1))
 @click.pass_context
 def frames_command(context: click.Context, shards: int, runs: int, rows: int) -> None:
@@ -333,7 +305,7 @@ def wire_command(
     type=click.IntRange(min=1),
     help="Branches, each of 100,000 accounts.",
 )
-@_shards
+@options.shards
 @click.option("--clients", default=8, show_default=True, type=click.IntRange(min=1))
 @click.option(
     "--seconds", default=5, show_default=True, type=click.IntRange(min=1), help="How long each run takes."
@@ -363,9 +335,9 @@ def pgbench_command(
 
 @main.command("overhead")
 @click.option("--scale", default=0.5, show_default=True, help="Scale factor of TPC-H: gigabytes, about.")
-@_shards
-@_threads
-@_runs
+@options.shards
+@options.threads
+@options.runs
 @click.option("--turns", default=100, show_default=True, type=click.IntRange(min=10), help="Of 64 rows each.")
 @click.pass_context
 def overhead_command(
@@ -441,7 +413,7 @@ def reads_command(context: click.Context, rounds: int, kills: bool) -> None:
 
 @main.command("partitions")
 @click.option("--rows", default=10_000_000, show_default=True, type=click.IntRange(min=10_000))
-@_runs
+@options.runs
 @click.pass_context
 def partitions_command(context: click.Context, rows: int, runs: int) -> None:
     """Ray reads four shards from three nodes, while rows go from shard to shard."""
@@ -451,7 +423,7 @@ def partitions_command(context: click.Context, rows: int, runs: int) -> None:
 @main.command("spread")
 @click.option("--rows", default=20_000_000, show_default=True, type=click.IntRange(min=1))
 @click.option("--nodes", default=2, show_default=True, type=click.IntRange(min=2))
-@_runs
+@options.runs
 @click.pass_context
 def spread_command(context: click.Context, rows: int, nodes: int, runs: int) -> None:
     """Queries that one node reads, and that several read together."""
@@ -499,7 +471,7 @@ def larger_command(
 
 @main.command("tools")
 @click.argument("names", nargs=-1, type=click.Choice(list(tools.TOOLS)))
-@_shards
+@options.shards
 @click.option("--runs", default=3, show_default=True, type=click.IntRange(min=1), help="Runs of each side.")
 def tools_command(names: tuple[str, ...], shards: int, runs: int) -> None:
     """Django, SQLAlchemy, Alembic, dbt and pandas, beside PostgreSQL."""
@@ -523,7 +495,7 @@ def reshard_command(
 
 
 @main.command("quack")
-@_shards
+@options.shards
 @click.option("--rows", default=1_000_000, show_default=True, type=click.IntRange(min=1))
 @click.option("--runs", default=21, show_default=True, type=click.IntRange(min=1), help="Of each read.")
 @click.pass_context

@@ -55,6 +55,32 @@ def difference(expected: Answer, got: Answer, ordered_by: Sequence[int] = ()) ->
     return None
 
 
+def without_limit(sql: str, names: Sequence[str]) -> str | None:
+    """The query without its LIMIT and OFFSET; None if it has no LIMIT, or sorts by more than `ordering` finds."""
+    import sqlglot
+
+    query = sqlglot.parse_one(sql, read="duckdb")
+    order = query.args.get("order")
+    if not query.args.get("limit") or len(order.expressions if order else ()) != len(ordering(sql, names)):
+        return None
+    query.set("limit", None)
+    query.set("offset", None)
+    return query.sql(dialect="duckdb")
+
+
+def differs_only_in_ties(expected: Answer, got: Answer, unlimited: Answer, ordered_by: Sequence[int]) -> bool:
+    """Whether LIMIT merely kept other rows of equal rank: the sort keys agree, and every row is one of `unlimited`."""
+    if expected.names != got.names or len(expected.rows) != len(got.rows):
+        return False
+    candidates = list(unlimited.rows)
+    for left, right in zip(expected.rows, got.rows, strict=True):
+        found = next((at for at, row in enumerate(candidates) if all(map(_same_value, row, right))), None)
+        if found is None or not all(_same_value(left[column], right[column]) for column in ordered_by):
+            return False
+        del candidates[found]
+    return True
+
+
 def _same_value(left: object, right: object) -> bool:
     if isinstance(left, float) and isinstance(right, float):
         return math.isclose(left, right, rel_tol=RELATIVE_TOLERANCE) or (

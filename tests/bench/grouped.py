@@ -13,7 +13,7 @@ from tests.cluster.processes import PATIENCE_S, Cluster, Program, node
 
 _LOOK_S = 0.2
 _IDLE_S = 10.0
-_FAILURE_TIMEOUT = "20s"
+FAILURE_TIMEOUT = "20s"
 """So that a machine which has other things to do, too, has no elections."""
 
 
@@ -28,7 +28,7 @@ def cluster_in_groups(
         program,
         small_disks=disk is not None,
         disk_size=disk or SIZE,
-        failure_timeout=_FAILURE_TIMEOUT,
+        failure_timeout=FAILURE_TIMEOUT,
     ) as cluster:
         made = places(list(cluster.nodes), groups, replicas)
         for name, members in made.items():

@@ -45,8 +45,13 @@ def median_and_p99_us(times: Times) -> str:
     )
 
 
-def peak_mb() -> float:
-    """The most memory that this process ever had resident. Not `ru_maxrss`: that remembers the parent's."""
-    status = Path("/proc/self/status").read_text()
+def reset_peak(process: int) -> None:
+    """Lower the peak memory of a process to what it has resident now."""
+    Path(f"/proc/{process}/clear_refs").write_text("5")
+
+
+def peak_mb(process: int | str = "self") -> float:
+    """The most memory that a process ever had resident. Not `ru_maxrss`: that remembers the parent's."""
+    status = Path(f"/proc/{process}/status").read_text()
     line = next(line for line in status.splitlines() if line.startswith("VmHWM:"))
     return int(line.split()[1]) / 1024

@@ -217,6 +217,7 @@ class Cluster:
 
     links: relays between the nodes, if `relayed`; nodes go by their names there. small_disks: which can be filled.
     failure_timeout: the cluster's from its beginning, for a machine that has much else to do.
+    ports: three for each node, to restart a cluster in a directory that it has used before; free ones if not given.
     """
 
     def __init__(
@@ -229,6 +230,7 @@ class Cluster:
         small_disks: bool = False,
         disk_size: str = SIZE,
         failure_timeout: str | None = None,
+        ports: Sequence[int] = (),
     ) -> None:
         secret = folder / "secret"
         secret.touch(0o600)
@@ -240,12 +242,12 @@ class Cluster:
         """Of the nodes, by the ids with which they greet. A guest has that of its node."""
         self.nodes: dict[str, Node] = {}
         self._folder, self._small_disks = folder, small_disks
-        self._add(size)
+        self._add(size, ports)
 
-    def _add(self, count: int) -> list[Node]:
+    def _add(self, count: int, fixed_ports: Sequence[int] = ()) -> list[Node]:
         """So many more nodes, which do not run yet."""
         secret = self._folder / "secret"
-        ports = iter(free_ports(3 * count))  # At once: two calls may give the same one.
+        ports = iter(fixed_ports or free_ports(3 * count))  # At once: two calls may give the same one.
         for number in range(len(self.nodes) + 1, len(self.nodes) + count + 1):
             name = f"n{number}"
             listen, postgres, lines = (f"127.0.0.1:{next(ports)}" for _ in range(3))

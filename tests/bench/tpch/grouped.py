@@ -23,6 +23,7 @@ from tests.cluster.processes import Cluster, Place, node
 
 from ..answers import difference, ordering
 from ..grouped import cluster_in_groups, idle_share, processes, worked_s
+from ..measure import peak_mb, reset_peak
 from ..traffic import between, over_loopback, sent
 from . import data
 from .run import plain_answer, sharded_answer
@@ -101,7 +102,8 @@ def _measure(
     queries: Sequence[int],
 ) -> bool:
     costs, wrong, idle = [], 0, idle_share(cluster)
-    Path(f"/proc/{cluster[_ASKED].process_id}/clear_refs").write_text("5")  # Its peak is forgotten.
+    coordinator = processes(cluster, _ASKED)[0]
+    reset_peak(coordinator)
     click.echo(_HEADING)
     for number in queries:
         sql = data.query(number)
@@ -122,7 +124,7 @@ def _measure(
     click.echo(f"{'all':>5} {total}\n")
     click.echo(f"the busiest node works {busiest:.2f} × as much as one DuckDB (goal: ≤ {BUSIEST_GOAL})")
     click.echo(f"all nodes work {everybody:.2f} × as much (goal: ≤ {ALL_GOAL})")
-    click.echo(f"{_ASKED}, which was asked, has needed {_peak_mb(cluster):.0f} MB at most")
+    click.echo(f"{_ASKED}, which was asked, has needed {peak_mb(coordinator):.0f} MB at most")
     return wrong == 0
 
 
@@ -150,11 +152,6 @@ def _cost(
     return _Cost(
         plain_s / runs, nodes_s, (over_loopback() - everything) // runs, between(traffic, sent(sides)) // runs
     )
-
-
-def _peak_mb(cluster: Cluster) -> float:
-    status = Path(f"/proc/{cluster[_ASKED].process_id}/status").read_text()
-    return int(status.partition("VmHWM:")[2].split()[0]) / 1024
 
 
 def _program(threads: int, place: Place) -> Sequence[str]:

@@ -1,0 +1,166 @@
+"""Times the queries of a workload on duckraft and on one DuckDB in turn, and compares their answers.
+
+A first run of each query warms both sides and gives the answers; it is not timed. On groups, the bytes moved and the
+coordinator's peak memory are measured too. A query that fails is reported and left out of the sums.
+"""
+
+from __future__ import annotations
+
+import statistics
+import tempfile
+from collections.abc import Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+import click
+import duckdb
+
+from duckraft.engine.errors import Error
+from tests.cluster.processes import Cluster
+
+from .answers import Answer, difference, differs_only_in_ties, ordering, without_limit
+from .deployment import COORDINATOR, Deployment, Layout, open_embedded, open_groups, open_plain
+from .grouped import processes
+from .measure import peak_mb, reset_peak, take_turns
+from .traffic import Sent, between, sent
+from .workload import Query, Workload
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """What one run of a query costs a cluster.
+
+    node_bytes: sent from node to node. process_bytes: these, and what a node exchanges with the processes of its own
+    groups. Both include headers and heartbeats. peak_mb: resident memory of the coordinator's process.
+    """
+
+    node_bytes: int
+    process_bytes: int
+    peak_mb: float
+
+
+@dataclass(frozen=True, slots=True)
+class Measurement:
+    """Median times of a query. usage: None for an embedded database. wrong: how the answers differ, if they do."""
+
+    plain_s: float
+    sharded_s: float
+    usage: Usage | None
+    wrong: str | None = None
+
+    def __str__(self) -> str:
+        line = f"{self.plain_s * 1e3:9.1f} ms {self.sharded_s * 1e3:9.1f} ms {self.sharded_s / self.plain_s:7.2f}"
+        if (usage := self.usage) is not None:
+            line += f" {usage.node_bytes / 1e6:10.2f} MB {usage.process_bytes / 1e6:10.2f} MB {usage.peak_mb:7.0f} MB"
+        return line + (f"  WRONG: {self.wrong}" if self.wrong else "")
+
+
+def run(workload: Workload, layout: Layout, runs: int, keep: Path | None) -> bool:
+    """Print a line for each query, then the totals. Returns whether every query ran and gave DuckDB's answer.
+
+    keep: the directory in which the loaded databases stay for the next run; None for a temporary one.
+    """
+    opener = open_embedded if layout.nodes is None else open_groups
+    width = max(len(name) for name in ("query", *workload.queries))
+    measured: dict[str, Measurement] = {}
+    with ExitStack() as stack:
+        root = keep or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="duckraft-bench-")))
+        plain = stack.enter_context(open_plain(workload, layout, root))
+        deployment = stack.enter_context(opener(workload, layout, root))
+        click.echo(
+            f"{workload.name}: {layout}, {layout.threads} threads, warm, medians of {runs} runs in turn\n"
+        )
+        more = "" if layout.nodes is None else f" {'node to node':>13} {'all processes':>13} {'peak RSS':>10}"
+        click.echo(f"{'query':>{width}} {'DuckDB':>12} {'duckraft':>12} {'ratio':>7}{more}")
+        for name, query in workload.queries.items():
+            try:
+                measured[name] = _measure(plain, deployment, query, runs)
+                click.echo(f"{name:>{width}} {measured[name]}")
+            except (Error, duckdb.Error) as error:
+                first_line = str(error).partition("\n")[0]
+                click.echo(f"{name:>{width}} FAILED: {first_line}")
+    if measured:
+        _print_totals(measured, width)
+    failed = [name for name in workload.queries if name not in measured]
+    wrong = [name for name, each in measured.items() if each.wrong]
+    click.echo(f"failed: {', '.join(failed) or 'none'}; wrong answers: {', '.join(wrong) or 'none'}")
+    return not failed and not wrong
+
+
+def plain_answer(plain: duckdb.DuckDBPyConnection, query: Query) -> Answer:
+    """Plain DuckDB's answer."""
+    rows = plain.execute(query.sql, query.parameters).fetchall()
+    return Answer(tuple(column[0] for column in plain.description or ()), tuple(rows))
+
+
+def sharded_answer(deployment: Deployment, query: Query) -> Answer:
+    """duckraft's answer."""
+    result = deployment.execute(query.sql, query.parameters)
+    return Answer(tuple(column.name for column in result.columns), tuple(result.fetchall()))
+
+
+def check(plain: duckdb.DuckDBPyConnection, query: Query, got: Answer) -> str | None:
+    """How an answer differs from plain DuckDB's; None if it is right."""
+    expected = plain_answer(plain, query)
+    ordered_by = ordering(query.sql, expected.names)
+    wrong = difference(expected, got, ordered_by)
+    unlimited = without_limit(query.sql, expected.names) if wrong and not query.parameters else None
+    if unlimited and differs_only_in_ties(expected, got, plain_answer(plain, Query(unlimited)), ordered_by):
+        return None
+    return wrong
+
+
+def _measure(
+    plain: duckdb.DuckDBPyConnection, deployment: Deployment, query: Query, runs: int
+) -> Measurement:
+    cluster = deployment.cluster
+    if cluster is not None:
+        reset_peak(_coordinator(cluster))
+    wrong = check(plain, query, sharded_answer(deployment, query))
+    before = None if cluster is None else _traffic(cluster)
+    contenders = {
+        "plain": partial(plain_answer, plain, query),
+        "sharded": partial(sharded_answer, deployment, query),
+    }
+    times = take_turns(contenders, runs)
+    usage = None
+    if cluster is not None and before is not None:
+        nodes, every = (between(*pair) // runs for pair in zip(before, _traffic(cluster), strict=True))
+        usage = Usage(nodes, every, peak_mb(_coordinator(cluster)))
+    return Measurement(statistics.median(times["plain"]), statistics.median(times["sharded"]), usage, wrong)
+
+
+def _coordinator(cluster: Cluster) -> int:
+    return processes(cluster, COORDINATOR)[0]
+
+
+def _traffic(cluster: Cluster) -> tuple[Sent, Sent]:
+    """The bytes sent so far between nodes, and between any two processes of the cluster."""
+    node_of = {process: name for name in cluster.nodes for process in processes(cluster, name)}
+    return sent(node_of), sent({process: str(process) for process in node_of})
+
+
+def _print_totals(measured: Mapping[str, Measurement], width: int) -> None:
+    every = measured.values()
+    usages = [each.usage for each in every if each.usage is not None]
+    usage = None
+    if usages:
+        usage = Usage(
+            sum(each.node_bytes for each in usages),
+            sum(each.process_bytes for each in usages),
+            max(each.peak_mb for each in usages),
+        )
+    total = Measurement(sum(each.plain_s for each in every), sum(each.sharded_s for each in every), usage)
+    click.echo(f"{'sum':>{width}} {total}\n")
+    mean = statistics.geometric_mean(each.sharded_s / each.plain_s for each in every)
+    click.echo(f"ratio of the sums {total.sharded_s / total.plain_s:.3f}; geometric mean {mean:.3f}")
+    behind_s, name = max((each.sharded_s - each.plain_s, name) for name, each in measured.items())
+    click.echo(f"furthest behind DuckDB: {name}, by {behind_s:.3f} s")
+    if usage is not None:
+        click.echo(
+            f"bytes moved: {usage.node_bytes / 1e6:.1f} MB between nodes, "
+            f"{usage.process_bytes / 1e6:.1f} MB between all processes"
+        )
+        click.echo(f"peak memory of the coordinator: {usage.peak_mb:.0f} MB")

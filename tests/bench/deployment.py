@@ -1,0 +1,140 @@
+"""Opens plain DuckDB and duckraft, embedded or on replication groups, with a workload loaded into each.
+
+Each database has a directory of its own, named after the workload and the layout. A directory whose load completed is
+reused; any other is loaded again.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+import click
+import duckdb
+
+from duckraft.engine.database import Database
+from duckraft.engine.results.result import Result
+from duckraft.proxy.client import connect_remote
+from duckraft.proxy.node.ports import free_ports
+from tests.cluster.groups import places
+from tests.cluster.processes import PATIENCE_S, Cluster, Place, node
+
+from .grouped import FAILURE_TIMEOUT, wait_for_groups
+from .workload import Workload
+
+COORDINATOR = "n1"
+_LOADED = "loaded"
+"""The file that marks a directory whose load completed."""
+_PORTS_OF_A_NODE = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """nodes: None for an embedded database. Nodes form `nodes // replicas` groups. The rest is for each database."""
+
+    nodes: int | None
+    replicas: int
+    shards: int
+    threads: int
+    memory_limit: str
+
+    def __str__(self) -> str:
+        where = "embedded" if self.nodes is None else f"{self.nodes} nodes in groups of {self.replicas}"
+        return f"{where}, {self.shards} shards"
+
+
+@dataclass(frozen=True, slots=True)
+class Deployment:
+    """A loaded duckraft. execute: takes SQL and parameters. cluster: None if it is embedded."""
+
+    execute: Callable[[str, Sequence[object] | None], Result]
+    cluster: Cluster | None = None
+
+
+@contextmanager
+def open_plain(workload: Workload, layout: Layout, root: Path) -> Iterator[duckdb.DuckDBPyConnection]:
+    """One DuckDB file."""
+    folder = _directory(root / f"{workload.name}-duckdb")
+    with duckdb.connect(str(folder / "one.duckdb"), config={"threads": layout.threads}) as plain:
+
+        def load() -> None:
+            workload.load_plain(plain.execute)
+            plain.execute("CHECKPOINT")
+
+        _load_once(folder, load)
+        yield plain
+
+
+@contextmanager
+def open_embedded(workload: Workload, layout: Layout, root: Path) -> Iterator[Deployment]:
+    """A database in this process."""
+    folder = _directory(root / f"{workload.name}-embedded-{layout.shards}")
+    with Database.open(folder / "data", shards=layout.shards, threads=layout.threads) as database:
+        session = database.session()
+
+        def load() -> None:
+            workload.load_sharded(session.execute)
+            session.execute("CHECKPOINT")
+
+        _load_once(folder, load)
+        yield Deployment(session.execute)
+
+
+@contextmanager
+def open_groups(workload: Workload, layout: Layout, root: Path) -> Iterator[Deployment]:
+    """Node processes on the loopback interface, with a client connected to the coordinator."""
+    assert layout.nodes is not None
+    folder = _directory(root / f"{workload.name}-groups-{layout.nodes}-{layout.replicas}-{layout.shards}")
+    ports, program = _ports(folder, layout.nodes), partial(_program, layout)
+    # The setting persists, and a restarted first node has no quorum to set it with.
+    timeout = None if (folder / _LOADED).exists() else FAILURE_TIMEOUT
+    with (
+        Cluster(folder, layout.nodes, program, failure_timeout=timeout, ports=ports) as cluster,
+        connect_remote(cluster[COORDINATOR].place.url_for(PATIENCE_S)) as database,
+        database.session() as session,
+    ):
+
+        def load() -> None:
+            groups = places(list(cluster.nodes), len(cluster.nodes) // layout.replicas, layout.replicas)
+            for name, members in groups.items():
+                session.execute(f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(members)})").close()
+            workload.load_sharded(lambda sql: session.execute(sql).close(), list(groups))
+            session.execute("CHECKPOINT").close()
+
+        _load_once(folder, load)
+        wait_for_groups(cluster)
+        yield Deployment(session.execute, cluster)
+
+
+def _directory(folder: Path) -> Path:
+    if folder.exists() and not (folder / _LOADED).exists():
+        shutil.rmtree(folder)
+    folder.mkdir(parents=True, exist_ok=True)
+    return folder.resolve()
+
+
+def _load_once(folder: Path, load: Callable[[], None]) -> None:
+    if not (folder / _LOADED).exists():
+        began = time.perf_counter()
+        load()
+        (folder / _LOADED).touch()
+        click.echo(f"loaded {folder.name} in {time.perf_counter() - began:.1f} s")
+
+
+def _ports(folder: Path, nodes: int) -> list[int]:
+    """The same in every run, since the nodes store each other's addresses."""
+    file = folder / "ports.json"
+    if not file.exists():
+        file.write_text(json.dumps(list(free_ports(_PORTS_OF_A_NODE * nodes))))
+    return list(json.loads(file.read_text()))
+
+
+def _program(layout: Layout, place: Place) -> Sequence[str]:
+    resources = ["--threads", str(layout.threads), "--memory-limit", layout.memory_limit]
+    return [*node(place), "--shards", str(layout.shards), *resources, "--allow-files"]
