@@ -34,10 +34,15 @@ class GroupState:
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """Rows that a session in a group keeps for those in others. place: where its node listens. name: a secret."""
+    """Rows that a session in a group keeps for those in others. place: where its node listens. name: a secret.
+
+    rows, bytes: how much it is; 0 from nodes of earlier versions.
+    """
 
     place: str
     name: str
+    rows: int = 0
+    bytes: int = 0
 
 
 class GroupSession(PrimarySession, Protocol):

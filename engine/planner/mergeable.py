@@ -23,13 +23,13 @@ from .binder import Function
 from .block import function_name
 from .parsing import DIALECT
 
-_BY_VALUE = {
+BY_VALUE = {
     **dict.fromkeys(("sum", "count", "count_star", "count_if", "countif"), "sum"),
     **{name: name for name in ("min", "max", "bool_and", "bool_or", "bit_and", "bit_or", "bit_xor")},
 }
 """The merged value is this aggregate of the parts' values."""
 
-_MEANS = frozenset({"avg", "mean"})
+MEANS = frozenset({"avg", "mean"})
 """By value, as a sum and a count, where that rounds as DuckDB does; by state otherwise."""
 
 _OF_DOUBLES = frozenset(
@@ -59,7 +59,7 @@ _QUANTILES = frozenset({"quantile", "quantile_cont", "quantile_disc"})
 
 _BY_STATE = frozenset(
     {
-        *(_MEANS | _OF_DOUBLES | _OF_ANY | _QUANTILES),
+        *(MEANS | _OF_DOUBLES | _OF_ANY | _QUANTILES),
         *("mad", "approx_quantile", "approx_top_k", "sum_no_overflow", "decimal_average"),
     }
 )
@@ -76,13 +76,19 @@ _BY_ROWS = {
 }
 """Why the rows come to the gateway."""
 
+AGGREGATES = frozenset({*BY_VALUE, *_BY_STATE, *_BY_ROWS})
+"""All that DuckDB has built in."""
+
+HOLISTIC = _QUANTILES | {"median", "mad"}
+"""By state, but the state keeps every value."""
+
 _WITH_COUNT = _EXTREMES | {"min", "max"}
 """Functions that give a list of the n best if they are given an n; that form has no state."""
 
-_IDEMPOTENT = _EXTREMES | {"min", "max", "bool_and", "bool_or", "bit_and", "bit_or"}
+IDEMPOTENT = _EXTREMES | {"min", "max", "bool_and", "bool_or", "bit_and", "bit_or"}
 """Functions for which a value that comes again changes nothing: DISTINCT need not look across shards."""
 
-_ORDERLESS = frozenset(_BY_VALUE) - {"sum"}
+ORDERLESS = frozenset(BY_VALUE) - {"sum"}
 """Functions whose ORDER BY changes nothing. A sum of floating-point numbers depends on it in its last digits."""
 
 _NARROW_NUMBER = re.compile(r"U?(?:TINY|SMALL|BIG)?INT|U?INTEGER|FLOAT|DOUBLE")
@@ -133,22 +139,22 @@ def needs_rows(aggregate: exp.Expr) -> str | None:
     name = function_name(call)
     if name is None or isinstance(call, exp.WithinGroup):
         return f"{call.sql(dialect=DIALECT)} needs all rows in one place"
-    if name not in _BY_VALUE and name not in _BY_STATE:
+    if name not in BY_VALUE and name not in _BY_STATE:
         return f"{name} {_BY_ROWS.get(name, 'is not known to be mergeable from parts')}"
     if name != "any_value" and aggregate.find(exp.IgnoreNulls):
         return f"{name} with IGNORE NULLS needs all rows in one place"
-    if name in _WITH_COUNT and _has_count(call, name):
+    if has_count(name, len(arguments_of(call))):
         return f"{name} with a count {_NO_STATE}"
-    if name not in _IDEMPOTENT and call.find(exp.Distinct):
+    if name not in IDEMPOTENT and call.find(exp.Distinct):
         return f"{name} with DISTINCT needs all rows in one place"
-    if name not in _ORDERLESS and call.find(exp.Order):
+    if name not in ORDERLESS and call.find(exp.Order):
         return f"{name} with ORDER BY needs all rows in one place"
     return None
 
 
-def _has_count(call: exp.Expr, name: str) -> bool:
-    """Whether a minimum or maximum has one argument more than its plain form."""
-    return len(arguments_of(call)) > (1 if name in ("min", "max") else 2)
+def has_count(name: str, arguments: int) -> bool:
+    """Whether it is a minimum or maximum with one argument more than its plain form."""
+    return name in _WITH_COUNT and arguments > (1 if name in ("min", "max") else 2)
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,24 +172,26 @@ def two_steps(aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, ki
     """
     call = plain_call(aggregate)
     name = function_name(call) or ""
-    if name in _BY_VALUE:
+    if name in BY_VALUE:
         return TwoSteps(
-            (aggregate,), exported=False, merge=f"CAST({_BY_VALUE[name]}({{0}}) AS {_verbatim(kinds.result)})"
+            (aggregate,), exported=False, merge=f"CAST({BY_VALUE[name]}({{0}}) AS {_verbatim(kinds.result)})"
         )
-    if name in _MEANS and kinds.result == "DOUBLE":
-        merge = _average(kinds.arguments[0], not grouped or _shares_its_parts(aggregate, others))
+    if name in MEANS and kinds.result == "DOUBLE":
+        merge = average(kinds.arguments[0], divides=not grouped or _shares_its_parts(aggregate, others))
         if merge is not None:
             parts = tuple(_same_call(aggregate, function) for function in (exp.Sum, exp.Count))
-            return TwoSteps(parts, exported=False, merge=merge)
+            return TwoSteps(parts, exported=False, merge=merge.format("sum({0})", "sum({1})"))
     return TwoSteps(
         (aggregate,),
         exported=True,
         merge="finalize(combine_aggr({0}))",
-        restored=_restored(call, name, kinds.arguments),
+        restored=restored_state(
+            name, kinds.arguments, [one.sql(dialect=DIALECT) for one in arguments_of(call)]
+        ),
     )
 
 
-def _restored(call: exp.Expr, name: str, kinds: Sequence[str]) -> str | None:
+def restored_state(name: str, kinds: Sequence[str], arguments: Sequence[str] = ()) -> str | None:
     """A template that makes a state again of the plain value {0}; None if DuckDB does not say what it takes for that.
 
     DuckDB must be told the types to which it has cast the arguments, and the arguments that are constants.
@@ -194,7 +202,7 @@ def _restored(call: exp.Expr, name: str, kinds: Sequence[str]) -> str | None:
     elif (
         name in _QUANTILES and len(kinds) == 2 and not (name == "quantile_cont" and kinds[0].startswith("U"))
     ):
-        fraction = _verbatim(arguments_of(call)[1].sql(dialect=DIALECT))
+        fraction = _verbatim(arguments[1])
         kinds = [kinds[0], "DOUBLE[]" if kinds[1].endswith("[]") else "DOUBLE"]
         constants = f", [NULL, {fraction}]"
     elif name not in _OF_ANY:
@@ -210,7 +218,7 @@ def _verbatim(sql: str) -> str:
 
 def telling_arguments(aggregate: exp.Expr) -> list[exp.Expr]:
     """The arguments of an aggregate if their types decide on its two steps."""
-    return [] if function_name(plain_call(aggregate)) in _BY_VALUE else arguments_of(aggregate)
+    return [] if function_name(plain_call(aggregate)) in BY_VALUE else arguments_of(aggregate)
 
 
 def arguments_of(aggregate: exp.Expr) -> list[exp.Expr]:
@@ -235,19 +243,19 @@ def _shares_its_parts(aggregate: exp.Expr, others: Sequence[exp.Expr]) -> bool:
     return False
 
 
-def _average(kind: str, divides: bool) -> str | None:
-    """An average as DuckDB computes it, from the sum and the number of values of this type; None for other types.
+def average(kind: str, *, divides: bool) -> str | None:
+    """An average as DuckDB computes it, from the sum {0} and the number {1} of values of this type, or None.
 
     divides: DuckDB divides the sum, a fraction, for decimals too. Otherwise it divides the unscaled sum, which rounds
     once and not twice, so that the last digit may differ.
     """
     decimal = _DECIMAL.fullmatch(kind)
     if _NARROW_NUMBER.fullmatch(kind) or (decimal is not None and divides):
-        return "CAST(sum({0}) AS DOUBLE) / CAST(sum({1}) AS DOUBLE)"
+        return "CAST({0} AS DOUBLE) / CAST({1} AS DOUBLE)"
     if decimal is None or int(decimal[1]) + int(decimal[2]) > _DIGITS_THAT_FIT:
         return None
-    unscaled = f"CAST(sum({{0}}) * {10 ** int(decimal[2])} AS HUGEINT)"
-    return f"CAST({unscaled} AS DOUBLE) / (CAST(sum({{1}}) AS DOUBLE) * 1e{decimal[2]})"
+    unscaled = f"CAST({{0}} * {10 ** int(decimal[2])} AS HUGEINT)"
+    return f"CAST({unscaled} AS DOUBLE) / (CAST({{1}} AS DOUBLE) * 1e{decimal[2]})"
 
 
 def _same_call(aggregate: exp.Expr, function: type[exp.Func]) -> exp.Expr:

@@ -51,6 +51,15 @@ class MoveKind(StrEnum):
     """Each row to the one shard where its partners are."""
     KEYS = "reduction"
     """The distinct join keys, so that a larger relation leaves behind the rows that have no partner."""
+    GATHER = "gather"
+    """All rows, to one shard."""
+    MATERIALIZE = "materialization"
+    """None: each shard keeps its own rows for several fragments."""
+
+    @property
+    def copies(self) -> bool:
+        """Whether every destination gets every row."""
+        return self in (MoveKind.BROADCAST, MoveKind.KEYS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,10 +88,13 @@ class Move:
 
     def describe(self) -> str:
         """What moves, from where to where, how much, and why: one line for EXPLAIN."""
-        what = ", ".join(dict.fromkeys(route.name for route in self.source.routes))
+        what = ", ".join(dict.fromkeys(route.name for route in self.source.routes)) or self.source.name
+        if self.kind is MoveKind.MATERIALIZE:
+            return f"{self.name}: {self.kind} of {what} on {_numbers(self.destinations)} ({self.reason})"
         where = {
             MoveKind.BROADCAST: "to each of",
             MoveKind.REPARTITION: "each row to one of",
+            MoveKind.GATHER: "to",
             MoveKind.KEYS: "distinct join keys to each of",
         }[self.kind]
         return (
@@ -103,7 +115,12 @@ class MoveSlot:
     move: Move
 
 
-Piece = str | TableSlot | MoveSlot
+@dataclass(frozen=True, slots=True)
+class PlaceSlot:
+    """A place in a fragment's SQL where the number of the shard goes that runs it."""
+
+
+Piece = str | TableSlot | MoveSlot | PlaceSlot
 """A part of a fragment's SQL."""
 
 
@@ -116,6 +133,9 @@ class Fragment:
     fragment that reads moved relations only runs on shards of the first sharded table among its routes. states: of its
     columns, those that are states of aggregates and could travel as plain values: the column, and a template that makes
     the state of the value again. estimate: of its rows, if the plan was chosen by it.
+
+    The fragments of a bound plan have a row_type, which is a query with their columns, and their shards are those of
+    the database. rows, bytes: estimated, of all shards together, for EXPLAIN.
     """
 
     name: str
@@ -125,15 +145,23 @@ class Fragment:
     reason: str
     states: tuple[tuple[str, str], ...] = ()
     estimate: Estimate | None = None
+    row_type: str = ""
+    rows: int | None = None
+    bytes: int | None = None
 
     def sql(
-        self, name_of: Callable[[Table], str], moved: Callable[[Move], str] = lambda move: move.name
+        self,
+        name_of: Callable[[Table], str],
+        moved: Callable[[Move], str] = lambda move: move.name,
+        shard: int | None = None,
     ) -> str:
         """Its text with every table's name as `name_of` gives it, and every moved relation's as `moved` does."""
         parts: list[str] = []
         for piece in self.pieces:
             if isinstance(piece, TableSlot):
                 parts.append(name_of(piece.table))
+            elif isinstance(piece, PlaceSlot):
+                parts.append("this_shard" if shard is None else str(shard))
             else:
                 parts.append(piece if isinstance(piece, str) else moved(piece.move))
         return "".join(parts)
@@ -149,6 +177,8 @@ class Fragment:
 
     def place(self, shard: int) -> int:
         """The number of the database's shard that runs the fragment's shard of this number; −1: reference."""
+        if self.row_type:
+            return shard
         read = [piece.table for piece in self.pieces if isinstance(piece, TableSlot)]
         for table in (*read, *(route.table for route in self.routes)):
             if not table.is_reference:
@@ -173,7 +203,8 @@ class Plan:
     catalog_version: the plan is good only for this version of the catalog. names: what the result columns must be
     called, where the merge SQL would call them otherwise. reads_more: whether the merge SQL names more relations than
     its fragments, such as views, which may read any table. estimate: of the groups or rows of the whole query, if the
-    plan was chosen by it.
+    plan was chosen by it. is_bound: it was made of DuckDB's bound plan, and has the values of the parameters in it.
+    hints: how the query could move less, for EXPLAIN.
     """
 
     tier: Tier
@@ -187,6 +218,8 @@ class Plan:
     bound: dict[str, str] = field(default_factory=dict, init=False, repr=False, compare=False)
     """By binding, the one query that it has made of this plan: a plan that is kept is run many times."""
     estimate: Estimate | None = None
+    is_bound: bool = False
+    hints: tuple[str, ...] = ()
 
     @property
     def left_out(self) -> tuple[tuple[int, int], ...]:
@@ -201,7 +234,7 @@ class Plan:
     @property
     def moved_bytes(self) -> int:
         """About how many go from shard to shard."""
-        return sum(move.all_bytes for fragment in self.fragments() for move in fragment.moves())
+        return sum(move.bytes for move in self.moves())
 
     def fragments(self) -> tuple[Fragment, ...]:
         """The fragments in the order in which the merge SQL names them, each once."""
@@ -210,12 +243,23 @@ class Plan:
         }
         return tuple(found.values())
 
+    def moves(self) -> list[Move]:
+        """All of them, each once, and behind the moves that its source reads."""
+        found: dict[str, Move] = {}
+
+        def visit(fragment: Fragment) -> None:
+            for move in fragment.moves():
+                if move.name not in found:
+                    visit(move.source)
+                    found[move.name] = move
+
+        for fragment in self.fragments():
+            visit(fragment)
+        return list(found.values())
+
     def all_fragments(self) -> list[Fragment]:
-        """The same, and behind them those whose rows are moved."""
-        found = list(self.fragments())
-        for fragment in found:  # It grows.
-            found += [move.source for move in fragment.moves()]
-        return found
+        """The fragments of the merge, and behind them those whose rows are moved."""
+        return [*self.fragments(), *(move.source for move in self.moves())]
 
     def estimates(self) -> list[Estimate]:
         """All that it was chosen by, and that running it may correct."""

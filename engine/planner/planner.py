@@ -111,6 +111,38 @@ def plan_query(
     return replace(planned, plan=plan, routers=(*by_ref.values(), *planned.routers))
 
 
+def route_query(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> Planned | None:
+    """The plan of a query whose conditions on shard keys leave one shard; None for any other."""
+    analysis = analyse(number_parameters(text), catalog)
+    if analysis is None or not analysis.refs or not _may_route(analysis):
+        return None
+    try:
+        by_ref = routers(analysis, collect(analysis, binder.is_collated))
+    except RecursionError:
+        return None
+    return _by_shard_key(analysis, by_ref, parameters, catalog.version)
+
+
+def _may_route(analysis: Analysis) -> bool:
+    """Whether a text means the same on a shard."""
+    return not analysis.others and not analysis.uses_row_numbers() and not analysis.tells_its_database()
+
+
+def _by_shard_key(
+    analysis: Analysis, by_ref: dict[TableRef, RefRouter], parameters: Parameters, version: int
+) -> Planned | None:
+    routes = {ref: router.route(parameters) for ref, router in by_ref.items()}
+    if isinstance(analysis.root, exp.Describe):
+        # It reads no row. A shard knows the keys and defaults of the columns, which a union of shards does not have.
+        routes = {
+            ref: replace(route, shards=(), reason="DESCRIBE reads no row") for ref, route in routes.items()
+        }
+    routed = _routed(routes, version)
+    if routed is None:
+        return None
+    return Planned(routed, analysis.text, RoutedShape(tuple(by_ref.values()), version))
+
+
 def _plan_tables(
     analysis: Analysis,
     conditions: Conditions,
@@ -126,17 +158,10 @@ def _plan_tables(
         "COLLATE" in analysis.text.upper() or any(moving.stays(ref.table) for ref in analysis.refs)
     ):
         moving = None
+    may_route = Tier.ROUTE in allow and _may_route(analysis)
+    if may_route and (planned := _by_shard_key(analysis, by_ref, parameters, catalog.version)) is not None:
+        return planned
     routes = {ref: router.route(parameters) for ref, router in by_ref.items()}
-    means_the_same = not analysis.uses_row_numbers() and not analysis.tells_its_database()
-    may_route = not analysis.others and Tier.ROUTE in allow and means_the_same
-    if may_route and isinstance(analysis.root, exp.Describe):
-        # It reads no row. A shard knows the keys and defaults of the columns, which a union of shards does not have.
-        routes = {
-            ref: replace(route, shards=(), reason="DESCRIBE reads no row") for ref, route in routes.items()
-        }
-    routed = _routed(routes, catalog.version) if may_route else None
-    if routed is not None:
-        return Planned(routed, analysis.text, RoutedShape(tuple(by_ref.values()), catalog.version))
     query = Query(analysis, conditions, _pruned(routes, conditions, parameters, statistics))
     routed = _routed(query.routes, catalog.version) if may_route else None
     # No other shape is kept: the next statement of that shape, or the next change, asks the statistics again.

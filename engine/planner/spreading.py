@@ -43,7 +43,7 @@ def bytes_read(plan: Plan, bytes_of: BytesOf) -> int:
     """About how many bytes the fragments of a plan read."""
     return sum(
         bytes_of(route.table, shard)
-        for fragment in plan.fragments()
+        for fragment in plan.all_fragments()
         for route in fragment.routes
         for shard in route.shards
     )

@@ -28,14 +28,14 @@ _FAILED = "cannot keep the rows that other nodes are to join"
 
 
 class OfferedRows:
-    """Until `close`. directory: for the file."""
+    """Until `close`. directory: for the file. rows, bytes: how much it keeps."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._empty = b""
         self._pieces: defaultdict[int, list[bytes | tuple[int, int]]] = defaultdict(list)
         """Of each part: an Arrow stream, or where it begins in the file and how long it is."""
-        self._bytes = 0
+        self.rows = self.bytes = 0
         self._file: IO[bytes] | None = None
         self._lock = threading.Lock()
         self._is_closed = False
@@ -46,8 +46,9 @@ class OfferedRows:
         for part, batch in batches:
             for rows in parts(without_views(batch)):
                 piece = packed(rows)
-                self._bytes += len(piece)
-                self._pieces[part].append(piece if self._bytes <= _IN_MEMORY_BYTES else self._write(piece))
+                self.rows += rows.num_rows
+                self.bytes += len(piece)
+                self._pieces[part].append(piece if self.bytes <= _IN_MEMORY_BYTES else self._write(piece))
 
     def pieces(self, part: int) -> Iterator[bytes]:
         """The rows of a part as Arrow streams, the first without rows. Raises OperationalError."""

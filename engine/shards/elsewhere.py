@@ -1,7 +1,7 @@
 """What this process has of a table whose rows are in groups of nodes: an empty one, and a view of that name.
 
-DuckDB lists and describes the empty one as the user's table, with its keys, defaults and indexes. The view tells the
-columns to who plans a query.
+DuckDB lists and describes the empty one as the user's table, with its keys, defaults and indexes. The view reads it,
+so that the bound plan of a query shows which distributed tables that reads.
 Promises: who reads the view gets an error, not a table without rows.
 Leaves to others: what the statements are that make the table (`running/grouped/definitions/showing.py`).
 """
@@ -97,9 +97,11 @@ def _view(one: GroupedTable) -> str:
     why = quote_string(
         f'the rows of "{table.name}" are in groups of nodes: this statement cannot read them yet'
     )
+    # Every column depends on the error, so that DuckDB cannot conclude from a filter that it need not be raised.
     columns = ", ".join(
-        f"CAST(system.main.error({why}) AS {column.type}){collated.get(column.name, '')}"
-        f" AS {quote_identifier(column.name)}"
-        for column in table.columns
+        f"CAST(refusal AS {column.type}){collated.get(column.name, '')}" for column in table.columns
     )
-    return f"CREATE OR REPLACE VIEW {view_name(table)} AS SELECT {columns} WHERE system.main.error({why}) IS NULL"
+    return (
+        f"CREATE OR REPLACE VIEW {view_name(table)} AS SELECT * FROM {empty_table(table)} UNION ALL SELECT {columns}"
+        f" FROM (SELECT CAST(system.main.error({why}) AS VARCHAR) AS refusal) WHERE refusal IS NULL"
+    )

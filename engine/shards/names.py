@@ -22,6 +22,11 @@ def schema_on(number: int, schema: str) -> str:
     return f"{shard.alias(number)}.{quote_identifier(schema)}"
 
 
+def shard_of_database(name: str) -> int | None:
+    """The number of the shard that is attached under this name; None if none is."""
+    return shard.number_of(name)
+
+
 def use_shard(connection: duck.Connection, number: int) -> None:
     """Have a connection take a user's own table names for those of one shard. Raises errors.Error."""
     shard.use(connection, number)

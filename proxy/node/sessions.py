@@ -19,7 +19,7 @@ import socket
 import weakref
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -34,7 +34,7 @@ from duckraft.engine.running import fencing
 from duckraft.engine.running.holding import refusal
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces
-from duckraft.engine.types import Parameters
+from duckraft.engine.types import Column, Parameters, Row
 
 from ..client.session import RemoteSession
 from ..client.target import Target
@@ -192,17 +192,19 @@ class NodeSession(RemoteSession):
     def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
         """Run a query there, whose rows other nodes can fetch then. Raises errors.Error."""
         name = secrets.token_hex(16)
-        self._exchanging({"offer": name, "is_dealt": is_dealt}, sql, parameters)
-        return Offer(self.place, name)
+        sizes = self._exchanging({"offer": name, "is_dealt": is_dealt}, sql, parameters)
+        return Offer(self.place, name, *(sizes[0] if sizes else ()))
 
     def take(self, sql: str, offers: Sequence[Offer], part: int) -> None:
         """Run a statement there that reads a part of each offer as the table HANDED_IN. Raises errors.Error."""
-        self._exchanging({"take": [asdict(offer) for offer in offers], "part": part}, sql, None)
+        named = [{"place": offer.place, "name": offer.name} for offer in offers]
+        self._exchanging({"take": named, "part": part}, sql, None)
 
-    def _exchanging(self, exchange: dict[str, Any], sql: str, parameters: Parameters) -> None:
+    def _exchanging(self, exchange: dict[str, Any], sql: str, parameters: Parameters) -> list[Row]:
         self._exchange = exchange
         try:
-            self.execute(sql, parameters).close()
+            with closing(self.execute(sql, parameters)) as result:
+                return result.fetchall() if result.columns else []
         finally:
             self._exchange = None
 
@@ -292,7 +294,8 @@ class NodeConnection(LinesConnection):
         offered = offer(result, self.server.database.gateway.scratch.path, is_dealt=told["is_dealt"])
         self._offer = told["offer"]
         self._offers.offer(self._offer, offered)
-        return Result((), result.tag)
+        columns = Column("rows", "BIGINT"), Column("bytes", "BIGINT")
+        return Result(columns, result.tag, rows=[(offered.rows, offered.bytes)])
 
     def _withdraw(self) -> None:
         self._offers.withdraw(self._offer)

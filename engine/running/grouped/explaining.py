@@ -94,7 +94,7 @@ def _explain_query(
 ) -> Result:
     check_binds(context, body, parts.body_start, parameters)
     start = time.perf_counter()
-    found = plan_over(context, sessions, tables, body, parameters)
+    found = plan_over(context, sessions, tables, body, parameters, is_explained=True)
     plan = found.plan
     planned, costs = time.perf_counter(), None
     if parts.analyze:

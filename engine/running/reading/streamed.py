@@ -163,9 +163,8 @@ class Streams:
 
     def _collated(self, fragment: Fragment, relation: str) -> str:
         """The rows that groups have of a table, with the collations of its columns: a union has those of any part."""
-        table = fragment.routes[0].table
         is_apart = self._spread is not None and self._spread.are_apart and fragment.name in self._forms
-        if not is_apart or not self._stays(table):
+        if not is_apart or fragment.row_type or not self._stays(table := fragment.routes[0].table):
             return relation
         columns = ", ".join(quote_identifier(column.name) for column in self._forms[fragment.name].columns)
         return f"(SELECT {columns} FROM {empty_table(table)} UNION ALL FROM {relation})"
@@ -448,8 +447,9 @@ def start(
     `Streams`.
     """
     connection = connections.gateway
-    # Each text gets the parameters that it uses: DuckDB would not notice one too many.
-    check_parameters(attached_sql(plan), parameters)
+    if not plan.is_bound:
+        # Each text gets the parameters that it uses: DuckDB would not notice one too many.
+        check_parameters(attached_sql(plan), parameters)
     duck.abandon(connection)
     moves = any(fragment.moves() for fragment in plan.fragments())
     streams = Streams(connections, parameters, stays, numbers, spread, moves=moves, forms=forms)

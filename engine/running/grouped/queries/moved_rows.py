@@ -3,7 +3,7 @@
 The groups that have them keep them, dealt into parts, and those that need them fetch their parts from there. Only the
 rows of this database's own tables pass through this process.
 Promises: they go as fast as a group can keep them, a batch at a time. None are left behind when `drop` was called.
-Leaves to others: which rows move, and where to (`planner/moving.py`), keeping them (`offering.py`).
+Leaves to others: which rows move, and where to (`planner/distributed`), keeping them (`offering.py`).
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from ....gateway.connections.transport import arrived, leaving
+from ....gateway.recording import work
+from ....planner.plan import MoveKind
 from ....sql.parameters import parameters_in
 from ....storage import duck, interruption
 from ....storage.rows import HANDED_IN, parts, without_views
@@ -33,7 +35,7 @@ if TYPE_CHECKING:
     from .planning import GroupPlan
 
 _BATCH_ROWS = 32_768
-_DESTINATION = "__duckraft_destination"
+_DESTINATION = '"destination of the row"'
 
 
 class MovedRows:
@@ -51,30 +53,43 @@ class MovedRows:
         """What the rows of a move are called in each group that has them, by its name."""
         self._left: list[tuple[str, str]] = []
 
-    def text(self, fragment: Fragment) -> str:
+    def text(self, fragment: Fragment, shard: int) -> str:
         """What a group runs for a fragment, once it was brought what that needs."""
-        return fragment.sql(_name, lambda move: self._tables[move.name])
+        return fragment.sql(_name, lambda move: self._tables[move.name], shard)
 
     def bring(self, fragment: Fragment) -> None:
         """Bring the groups of a fragment all that it needs of others. Raises errors.Error."""
         for move in fragment.moves():
-            self.bring(move.source)
-            interruption.check()
-            columns = self._columns(move.source)
-            # The same for equal moves, so that groups know the texts and have their plans.
-            form = hashlib.blake2b(repr(columns).encode(), digest_size=8).hexdigest()
-            table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {form}')}"
-            readers = {shard: self._planned.group_of(fragment.place(shard)) for shard in fragment.shards}
-            self._left += [(group, table) for group in readers.values()]
-            sources = sorted({self._planned.group_of(move.source.place(one)) for one in move.source.shards})
-            making = (
-                f"CREATE OR REPLACE TEMP TABLE {table} AS"
-                f" SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
-            )
-            if sources == [""]:
-                self._send(move, columns, making, readers)
-            else:
-                self._pass(move, columns, making, readers, sources)
+            if move.name not in self._tables:
+                self.bring(move.source)
+                interruption.check()
+                self._move(move, {shard: self._group(fragment, shard) for shard in move.destinations})
+
+    def _group(self, fragment: Fragment, shard: int) -> str:
+        return self._planned.group_of(fragment.place(shard))
+
+    def _move(self, move: Move, readers: dict[int, str]) -> None:
+        """readers: the groups that get its rows, by their shards."""
+        columns = self._columns(move.source)
+        # The same for equal moves, so that groups know the texts and have their plans.
+        form = hashlib.blake2b(repr(columns).encode(), digest_size=8).hexdigest()
+        table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {form}')}"
+        self._left += [(group, table) for group in readers.values()]
+        sources = {self._group(move.source, shard): shard for shard in move.source.shards}
+        create = f"CREATE OR REPLACE TEMP TABLE {table} AS"
+        making = f"{create} SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
+        if move.kind is MoveKind.MATERIALIZE:
+            at_once(lambda group: self._keep(move, create, group, sources[group]), list(sources))
+        elif "" in sources:
+            self._send(move, columns, making, readers)
+        else:
+            self._pass(move, columns, making, readers, sources)
+
+    def _keep(self, move: Move, create: str, group: str, shard: int) -> None:
+        with work(move.source.name, shard) as done:
+            made = self._sessions.reader(group).execute(group, f"{create} {self.text(move.source, shard)}")
+            done.rows, done.bytes = max(0, made.rowcount), 0
+            made.close()
 
     def drop(self) -> None:
         """Take them away. Never raises."""
@@ -96,19 +111,24 @@ class MovedRows:
         columns: Sequence[Column],
         making: str,
         readers: dict[int, str],
-        sources: Sequence[str],
+        sources: dict[str, int],
     ) -> None:
-        """From groups to groups. making: the statement that keeps the rows. readers: by the shards that they read."""
-        sql = self._leaving(move, columns)
+        """From groups to groups. making: the statement that keeps the rows. sources: the shard of each group."""
         is_dealt = move.number_sql is not None and arrow_moves(columns)
         # Rows of which Arrow cannot pick some go to all, and DuckDB picks.
         is_picked = move.number_sql is not None and not is_dealt
 
-        def offer(group: str) -> Offer:
-            session = self._sessions.exchanging(group)
-            return session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)
+        copies = 1 if is_dealt else len(readers)
 
-        offers = at_once(offer, sources)
+        def offer(group: str) -> Offer:
+            sql = self._leaving(move, columns, sources[group])
+            with work(move.source.name, sources[group]) as done:
+                session = self._sessions.exchanging(group)
+                made = session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)
+                done.rows, done.bytes = made.rows, made.bytes * copies
+            return made
+
+        offers = at_once(offer, list(sources))
 
         def take(shard: int) -> None:
             picking = f" WHERE {_DESTINATION} = {shard}" if is_picked else ""
@@ -118,16 +138,21 @@ class MovedRows:
 
     def _send(self, move: Move, columns: Sequence[Column], making: str, readers: dict[int, str]) -> None:
         """From the tables of this database, as the session's connection sees them."""
-        for shard, group in readers.items():
-            sql = self._leaving(move, columns)
-            if move.number_sql is not None:
-                sql = f"SELECT * EXCLUDE ({_DESTINATION}) FROM ({sql}) WHERE {_DESTINATION} = {shard}"
-            session = self._sessions.exchanging(group)
+        sessions = {shard: self._sessions.exchanging(group) for shard, group in readers.items()}
+        for session in sessions.values():
             session.hand_in(None)
-            for batch in self._batches(sql):
+        # The query runs once, since it might give other rows the next time. Each group picks its own.
+        with work(move.source.name, move.source.shards[0]) as done:
+            done.bytes = 0
+            for batch in self._batches(self._leaving(move, columns, move.source.shards[0])):
+                done.rows += batch.num_rows
+                done.bytes += batch.nbytes * len(sessions)
                 for part in parts(without_views(batch)):
-                    session.hand_in(part)
-            self._sessions.reader(group).execute(group, making).close()
+                    for session in sessions.values():
+                        session.hand_in(part)
+        for shard, group in readers.items():
+            picking = "" if move.number_sql is None else f" WHERE {_DESTINATION} = {shard}"
+            self._sessions.reader(group).execute(group, making + picking).close()
 
     def _batches(self, sql: str) -> Iterator[pa.RecordBatch]:
         """One at least: there is a table even if there are no rows."""
@@ -137,15 +162,15 @@ class MovedRows:
         none = pa.RecordBatch.from_pylist([], duck.arrow_schema(connection, sql, parameters))
         return chain([none], duck.arrow_stream(connection, sql, parameters, _BATCH_ROWS))
 
-    def _leaving(self, move: Move, columns: Sequence[Column]) -> str:
+    def _leaving(self, move: Move, columns: Sequence[Column], shard: int) -> str:
         """The query of the rows as they travel, with their destination behind them if each has its own."""
         number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
-        return f"SELECT {leaving(columns)}{number} FROM ({self.text(move.source)})"
+        return f"SELECT {leaving(columns)}{number} FROM ({self.text(move.source, shard)})"
 
 
 def stand_in(fragment: Fragment) -> str:
     """A text that has the columns of a fragment in this process, and its rows if those are here."""
-    return fragment.sql(_name, lambda move: f"({stand_in(move.source)})")
+    return fragment.row_type or fragment.sql(_name, lambda move: f"({stand_in(move.source)})")
 
 
 def _name(table: Table) -> str:

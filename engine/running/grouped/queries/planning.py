@@ -1,35 +1,45 @@
-"""Plans of queries that read tables over groups.
+"""Plans of queries that read distributed tables.
 
-Promises: whatever a query reads beside them is told, so that it is read as of one moment.
-Leaves to others: how a plan is made (`planner`), running it (`reading.py`).
+A query whose shard keys name one group is sent there as it is. Any other is bound by DuckDB and planned by
+`planner/distributed`. If DuckDB cannot export its plan, the query's own text runs at the coordinator, over the columns
+that it mentions and the rows that its filters keep.
+Promises: whatever a query reads beside distributed tables is reported, so that all is read as of one snapshot.
+Leaves to others: running a plan (`reading.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ....catalog.grouped import groups_for, planned_over
 from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
 from ....errors import NotSupportedError
+from ....gateway.gateway import Gateway
 from ....lazy import dataclass
+from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
+from ....planner.distributed.operators import UnsupportedError
+from ....planner.distributed.planner import plan_bound
 from ....planner.moving import Moving
-from ....planner.planner import plan_query
+from ....planner.plan import Fragment, Plan
+from ....planner.planner import plan_query, route_query
 from ....planner.tier import Tier
 from ....types import Parameters
 from ...context import Context
-from ...reading.queries import cache_key
+from ...explaining import check_binds
 from ..connections.sessions import GroupSessions
 from ..names.naming import called_macro
+from .binding import Binding, binds_the_same
+from .sampling import Samples
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
-    from ....planner.plan import Fragment, Plan
     from ...reading.forms import Forms
 
 _MARK = "OVER GROUPS "
-"""Before the texts by which plans and shapes are kept: their places are no shards of this database."""
+"""Before the texts by which shapes are kept: their places are no shards of this database."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +74,13 @@ class GroupPlan:
         return {self.group_of(place) for place in self.places()} - {""}
 
 
+class _BoundPlans(dict[Hashable, tuple[tuple[int, ...], Plan]]):
+    """The bound plans of one database, each with the size classes of its tables."""
+
+    def __init__(self, _gateway: Gateway) -> None:
+        super().__init__()
+
+
 def plan_over(
     context: Context,
     sessions: GroupSessions,
@@ -71,46 +88,88 @@ def plan_over(
     sql: str,
     parameters: Parameters,
     *,
-    as_written: bool = False,
+    is_explained: bool = False,
 ) -> GroupPlan:
-    """Plan a query of these tables. as_written: its text runs as it stands, over rows that come here.
+    """Plan a query of these tables. is_explained: with all estimates and hints. Raises errors.Error."""
+    groups, known = groups_for(tables), context.gateway.shared(_BoundPlans)
+    key = None if is_explained else _key(context, tables, sql, parameters)
+    sizes, plan = known.get(key, ((), None))
+    if plan is not None and sizes == Samples(context, sessions, groups, _tables_of(plan)).size_classes():
+        return _over(context, sessions, plan, groups)
+    if (plan := _routed(context, tables, groups, sql, parameters)) is not None:
+        return _over(context, sessions, plan, groups)
+    catalog = planned_over(context.gateway.catalog, groups, with_others=True)
+    samples = Samples(context, sessions, groups, [catalog.tables[one.table.key] for one in tables])
+    binding = Binding(context, catalog, len(groups))
+    try:
+        exported = binding.export(sql, parameters)
+        plan = plan_bound(exported, binding, samples, catalog.version, with_estimates=is_explained)
+    except UnsupportedError as error:
+        if not context.connections.snapshots.is_held:  # Else a mistake would end the transaction too early.
+            check_binds(context, sql, 0, parameters)
+        return plan_gather(context, sessions, tables, sql, parameters, str(error))
+    if key is not None and samples.is_complete and not plan.reads_more and binds_the_same(context, sql):
+        if len(known) >= CAPACITY:
+            known.clear()
+        known[key] = Samples(context, sessions, groups, _tables_of(plan)).size_classes(), plan
+    return _over(context, sessions, plan, groups)
 
-    Raises errors.Error.
-    """
-    groups, in_force = groups_for(tables), context.gateway.catalog
-    # Places in a plan count the groups of the tables, which may have moved since the statement has found them.
-    is_shared = not as_written and not context.temporaries and in_force.has_grouped(tables)
-    key = cache_key(context, sql, parameters) if is_shared else None
-    if key is not None:
-        key = _MARK + key
-        known = context.plans.plan(key, parameters, in_force.version)
-        if known is not None:
-            return _over(context, sessions, known, groups)
-    catalog = planned_over(in_force, groups, context.temporaries, with_others=True)
 
+def plan_gather(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[GroupedTable],
+    sql: str,
+    parameters: Parameters,
+    reason: str,
+) -> GroupPlan:
+    """The plan that runs the text of a query at the coordinator. Raises errors.Error."""
+    groups = groups_for(tables)
+    catalog = planned_over(context.gateway.catalog, groups, context.temporaries, with_others=True)
     statistics = GroupStatistics(context.gateway, sessions, groups)
     moving = Moving(statistics, context.collations.has, is_here=partial(_is_here, groups), has_views=False)
-    allowed = frozenset({Tier.GATHER}) if as_written else frozenset(Tier)
-    if "COLLATE" in sql.upper() or any(context.collations.has(one.table) for one in tables):
-        allowed -= {Tier.SPLIT}  # What groups have made of their rows would arrive without its collation.
-    if called_macro(context, sql) is not None:
-        allowed -= {Tier.ROUTE}
     with context.binder.given(parameters) as binder:
-        planned = plan_query(sql, parameters, catalog, binder, allowed, moving)
-        if planned.plan.tier is Tier.ROUTE and _reads_here(groups, planned.plan):
-            # What each group has a copy of is not here.
-            planned = plan_query(sql, parameters, catalog, binder, allowed - {Tier.ROUTE}, moving)
-        planned = binder.noted(planned)
-    plan = planned.plan
-    if plan.tier is Tier.GATHER and not plan.routes:
+        plan = plan_query(sql, parameters, catalog, binder, frozenset({Tier.GATHER}), moving).plan
+    if not plan.routes:
         raise NotSupportedError(
-            "this query is too large for tables over groups, or nests too deep", hint="Take it apart."
+            "this query cannot be planned for distributed tables",
+            detail=reason,
+            hint="Split it into several statements, with a temporary table between them.",
         )
-    if key is not None:
-        context.plans.keep_plan(key, parameters, planned)
-        if planned.shape is not None and plan.tier is Tier.ROUTE:
-            context.plans.keep(_MARK + sql, planned.shape)
-    return _over(context, sessions, plan, groups)
+    return _over(context, sessions, replace(plan, reason=reason), groups)
+
+
+def _key(context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters) -> Hashable:
+    """All that a bound plan depends on, but for the sizes of tables; None if it is not to be kept."""
+    gateway = context.gateway
+    # Places in a plan count the groups of the tables, which may have moved since the statement has found them.
+    is_shared = context.plans_are_shared and not context.temporaries and gateway.catalog.has_grouped(tables)
+    typed = plan_key(sql, parameters)
+    if not is_shared or typed is None or len(values := repr(parameters)) + len(sql) > LONGEST_TEXT:
+        return None
+    settings = context.connections.deviating(gateway.settings_version) if gateway.settings_version else ()
+    return typed, values, gateway.catalog.version, settings
+
+
+def _tables_of(plan: Plan) -> list[Table]:
+    return [route.table for route in plan.routes]
+
+
+def _routed(
+    context: Context, tables: Sequence[GroupedTable], groups: Sequence[str], sql: str, parameters: Parameters
+) -> Plan | None:
+    """The plan that sends the text of a query to one group, if one has all that it needs."""
+    if called_macro(context, sql) is not None:
+        return None
+    in_force = context.gateway.catalog
+    catalog = planned_over(in_force, groups, context.temporaries, with_others=True)
+    planned = route_query(sql, parameters, catalog, context.binder)
+    if planned is None or _reads_here(groups, planned.plan):
+        return None
+    is_shared = context.plans_are_shared and not context.temporaries and in_force.has_grouped(tables)
+    if planned.shape is not None and is_shared:
+        context.plans.keep(_MARK + sql, planned.shape)
+    return planned.plan
 
 
 def known_group(

@@ -15,8 +15,10 @@ from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ....errors import DataError, Error, OperationalError, ProgrammingError
+from ....errors import Error, OperationalError, ProgrammingError
+from ....gateway.composed import at_position
 from ....gateway.recording import recording
+from ....lazy import logger
 from ....planner.spreading import bytes_read
 from ....planner.tier import Tier
 from ....results.opening import exactly
@@ -26,7 +28,6 @@ from ....storage.rows import HANDED_IN
 from ....system_tables.filling import fill_system_tables
 from ....types import Parameters
 from ...context import Context
-from ...explaining import check_binds
 from ...holding import is_refusal
 from ...reading import streamed
 from ...reading.learning import learn_from_run
@@ -36,7 +37,7 @@ from ..connections.sessions import GroupSessions, is_loss
 from ..transactions import moments
 from ..transactions.beside import read_beside
 from .moved_rows import MovedRows, stand_in
-from .planning import GroupPlan, known_group, plan_over
+from .planning import GroupPlan, known_group, plan_gather, plan_over
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
@@ -46,6 +47,10 @@ if TYPE_CHECKING:
     from ....gateway.connections import SessionConnections
     from ....planner.plan import Fragment
 
+log = logger("duckraft.planner")
+
+_NOT_BOUND = frozenset({"42601", "42703", "42803", "42804", "42883", "42000"})
+"""The SQLSTATEs of a text that DuckDB cannot parse or bind."""
 _TRIES = 4
 _WAITED_S = 2.0
 """Who is refused after so long has waited for a group's new primary already."""
@@ -87,8 +92,7 @@ class GroupReads:
 
     def text(self, fragment: Fragment, shard: int) -> str:
         """What a group runs. It has the tables under the names that users give them."""
-        del shard
-        return self._moved.text(fragment)
+        return self._moved.text(fragment, shard)
 
     are_apart = True
 
@@ -154,17 +158,13 @@ def run_query(
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
         return _first_rows(context, sessions, planned, sql, parameters)
-    except (ProgrammingError, DataError) as error:
-        if planned.plan.tier is Tier.ROUTE:
+    except ProgrammingError as error:
+        # The text binds, so the plan has a fault. Once a transaction has failed, nothing can run in it any more.
+        is_alone = context.connections.transactions.explicit is None
+        if not planned.plan.is_bound or not is_alone or error.sqlstate not in _NOT_BOUND:
             raise
-        if context.connections.snapshots.is_held:
-            raise  # The error has ended DuckDB's transaction, in which nothing can be asked any more.
-        check_binds(
-            context, sql, 0, parameters
-        )  # It tells what is wrong, and where, of the text as it was written.
-        if context.connections.transactions.explicit is not None:
-            raise error from None
-        planned = plan_over(context, sessions, tables, sql, parameters, as_written=True)
+        log.warning("a distributed plan has failed, and the query is run without it: %s", error.message)
+        planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
         return _first_rows(context, sessions, planned, sql, parameters)
 
 
@@ -211,7 +211,7 @@ def run_plan(
     context.execution.plan, context.execution.tier = plan, plan.tier
     if plan.tier is Tier.ROUTE and plan.shard is not None:
         return _run_in(context, sessions, planned.group_of(plan.shard), sql, parameters)
-    start = partial(_start, context, sessions, planned, parameters)
+    start = partial(_start, context, sessions, planned, None if plan.is_bound else parameters)
     if planned.reads_here:
         return read_beside(context, sessions, planned.groups_read(), sql, start)
     known = GroupStatistics(context.gateway, sessions, planned.groups)
@@ -241,16 +241,17 @@ def _start(
 ) -> Result:
     reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
     try:
-        result = streamed.start(
-            context.connections,
-            planned.plan,
-            parameters,
-            context.collations.has,
-            planned.places(),
-            context.wants_arrow,
-            reads,
-            planned.forms,
-        )
+        with at_position(None):
+            result = streamed.start(
+                context.connections,
+                planned.plan,
+                parameters,
+                context.collations.has,
+                planned.places(),
+                context.wants_arrow,
+                reads,
+                planned.forms,
+            )
     except BaseException:
         reads.close()
         raise

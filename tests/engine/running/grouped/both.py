@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -34,10 +35,10 @@ class Both:
         assert [(count,)] == self.plain.execute(sql, parameters).fetchall()
 
     def check(self, sql: str, parameters: Any = None) -> None:
-        """Both answer a query with the same rows, in any order unless it has ORDER BY."""
+        """Both answer a query with the same rows, in any order unless it ends with ORDER BY."""
         found = self.session.execute(sql, parameters).fetchall()
         expected = self.plain.execute(sql, parameters).fetchall()
-        if "ORDER BY" not in sql.upper():
+        if "ORDER BY" not in _outermost(sql).upper():
             found, expected = sorted(found, key=repr), sorted(expected, key=repr)
         assert found == expected, sql
 
@@ -45,6 +46,12 @@ class Both:
         """The temporary tables that sessions in groups have."""
         query = "SELECT table_name FROM duckdb_tables() WHERE temporary"
         return [row for one in self.doors.opened if not one.closed for row in one.execute(query).fetchall()]
+
+
+def _outermost(sql: str) -> str:
+    """The text without what is in parentheses."""
+    shorter = re.sub(r"\([^()]*\)", "", sql)
+    return sql if shorter == sql else _outermost(shorter)
 
 
 @contextmanager

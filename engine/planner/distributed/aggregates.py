@@ -1,0 +1,195 @@
+"""Plans GROUP BY: each group aggregates its own rows, and only the partial results move.
+
+Leaves to others: which functions can be merged from parts, and how (`planner/mergeable.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import field, replace
+
+from ...lazy import dataclass
+from ..mergeable import BY_VALUE, HOLISTIC, IDEMPOTENT, MEANS, ORDERLESS, average, has_count, restored_state
+from .expressions import Column, Expr, cast, is_key, over_nulls, term
+from .operators import Aggregate, Call, Extend, Node
+from .placement import Placed, Placement, Planning, Scheme
+
+_FEW_GROUPS = 100
+"""Fewer than this do not spread evenly over the places."""
+_ZERO_WITHOUT_ROWS = frozenset({"count", "count_star", "regr_count", "approx_count_distinct"})
+
+
+@dataclass(slots=True)
+class Phases:
+    """An aggregate in two phases, as the operators from the bottom up.
+
+    inputs: values that the first phase also groups by, since the second needs each distinct one. partial, final: the
+    calls of each phase. results: computed of the final calls.
+    """
+
+    inputs: dict[Expr, Column] = field(default_factory=dict)
+    partial: dict[Column, Call] = field(default_factory=dict)
+    final: dict[Column, Call] = field(default_factory=dict)
+    results: dict[Column, Expr] = field(default_factory=dict)
+
+    def first(self, child: Node, keys: Sequence[Column]) -> Aggregate:
+        """The first phase, by these keys."""
+        values = {column: value for value, column in self.inputs.items() if column is not value}
+        all_keys = tuple(dict.fromkeys([*keys, *self.inputs.values()]))
+        return Aggregate(Extend(child, values), all_keys, self.partial, is_partial=True)
+
+
+def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_final: bool) -> Placed:
+    """An aggregate over its planned input. is_final: no join follows."""
+    if child.placement.keeps_together(node.common_keys):
+        return _local(node, child)
+    phases = split(planning, node, child.placement)
+    if phases is None:
+        reason = "an aggregate function needs all rows of a group"
+        needed = node.needs(frozenset())
+        return _local(node, planning.together(child, node.common_keys, needed, reason, is_final=is_final))
+    partial = Placed(phases.first(child.node, node.keys), child.placement)
+    final = replace(node, child=partial.node, calls=phases.final)
+    needed, reason = partial.node.columns, "partial aggregates are merged"
+    if (key := _distinct_key(planning, node, phases, partial, is_final=is_final)) is not None:
+        moved = planning.shuffle(
+            partial, Scheme(child.placement.places), [key], needed, "DISTINCT values meet"
+        )
+        merged = place_aggregate(planning, final, moved, is_final=is_final)
+    else:
+        merged = _local(
+            final, planning.together(partial, node.common_keys, needed, reason, is_final=is_final)
+        )
+    return Placed(Extend(merged.node, phases.results), merged.placement)
+
+
+def _local(node: Aggregate, child: Placed) -> Placed:
+    placement = child.placement.renamed({key: key for key in node.common_keys})
+    return Placed(node.with_inputs([child.node]), placement if node.is_deterministic else placement.once())
+
+
+def _distinct_key(
+    planning: Planning, node: Aggregate, phases: Phases, partial: Placed, *, is_final: bool
+) -> Column | None:
+    """The argument of all DISTINCT calls, if it spreads many rows better than the keys of the groups do."""
+    calls = [call for call in phases.final.values() if call.is_distinct]
+    arguments = {call.arguments for call in calls}
+    if len(arguments) != 1 or node.sets or any(column.sample for column in phases.partial):
+        return None
+    key = calls[0].arguments[0] if calls[0].arguments else None
+    if not isinstance(key, Column) or not is_key(key) or not all(map(_is_additive, calls)):
+        return None
+    if not planning.is_large(partial.node, partial.node.columns, is_final=is_final):
+        return None
+    return key if planning.estimator.distinct(partial.node, node.keys) < _FEW_GROUPS else None
+
+
+def _is_additive(call: Call) -> bool:
+    """Whether it can be merged from parts that have no value in common."""
+    return call.name in ("count", "sum") and not call.order and not call.suffix
+
+
+def split(planning: Planning, node: Aggregate, placement: Placement | None) -> Phases | None:
+    """The two phases of an aggregate; None if a call needs all rows. placement: of the rows of the first phase."""
+    phases = Phases()
+    for column, call in node.calls.items():
+        is_apart = placement is not None and not node.sets and placement.keeps_together(call.arguments)
+        if call.name == "grouping":
+            phases.final[column] = call
+        elif call.is_distinct and call.name not in IDEMPOTENT and not (is_apart and _is_additive(call)):
+            if not _defer(planning, column, call, phases):
+                return None
+        elif not _merge(planning, node, column, call, phases):
+            return None
+    return phases
+
+
+def _defer(planning: Planning, column: Column, call: Call, phases: Phases) -> bool:
+    """Leave a DISTINCT call to the second phase, which the first gives each of its arguments once."""
+    if call.order or call.expression.traits & ~call.expression.traits.FALLIBLE:
+        return False
+    if call.condition is not None and call.expression.traits:
+        return False  # The filter may be there to keep an argument from failing.
+
+    def kept(value: Expr) -> Expr:
+        if value.columns and value not in phases.inputs:
+            typed = value if isinstance(value, Column) else _typed(planning, value)
+            phases.inputs[value] = typed
+        return phases.inputs.get(value, value)
+
+    condition = None if call.condition is None else kept(call.condition)
+    phases.final[column] = replace(call, arguments=tuple(map(kept, call.arguments)), condition=condition)
+    return True
+
+
+def _typed(planning: Planning, value: Expr) -> Column:
+    return planning.columns.new("value", _type_of(planning, value), value.collation)
+
+
+def _type_of(planning: Planning, value: Expr) -> str:
+    return value.type or planning.environment.types(over_nulls(value))[0]
+
+
+def _merge(planning: Planning, node: Aggregate, column: Column, call: Call, phases: Phases) -> bool:
+    """Add the two phases of one call; False if it has none."""
+    name, new = call.name, planning.columns.new
+    if call.suffix or name in HOLISTIC or has_count(name, len(call.arguments)):
+        return False
+    if call.order and name not in ORDERLESS:
+        return False
+
+    def merged(partial: Call, function: str, sql_type: str) -> Column:
+        """A column of the second phase with this function of a partial call. Equal calls share it."""
+        part = next((one for one, known in phases.partial.items() if known == partial), None)
+        part = part or new(partial.name, sql_type, column.collation)
+        merge = Call(function, f"system.main.{function}", (part,))
+        phases.partial[part] = partial
+        total = next((one for one, known in phases.final.items() if known == merge), None)
+        total = total or new(
+            partial.name, "HUGEINT" if sql_type == "BIGINT" and function == "sum" else sql_type
+        )
+        phases.final[total] = merge
+        return total
+
+    if name in BY_VALUE:
+        result: Expr = merged(call, BY_VALUE[name], column.type)
+    elif (template := _average(planning, node, call, column)) is not None:
+        parts = [replace(call, name=one, function=f"system.main.{one}") for one in ("sum", "count")]
+        totals = [merged(one, "sum", _type_of(planning, one.expression)) for one in parts]
+        result = _filled(template, totals)
+    else:
+        restored = restored_state(name, [_type_of(planning, one) for one in call.arguments])
+        if restored is None or "ENUM" in restored:
+            return False
+        exported = replace(call, suffix=" EXPORT_STATE")
+        state = new(name, "STRUCT()", sample=f"({over_nulls(exported.expression)})")
+        combined = new(name, "STRUCT()")
+        phases.partial[state] = exported
+        phases.final[combined] = Call(
+            "combine_aggr", "system.main.combine_aggr", (_filled(restored, [state]),)
+        )
+        result = term("", "system.main.finalize(", combined, ")")
+    if name in _ZERO_WITHOUT_ROWS:
+        result = term("", "coalesce(", result, ", 0)")
+    phases.results[column] = cast(result, column.type)
+    return True
+
+
+def _average(planning: Planning, node: Aggregate, call: Call, column: Column) -> str | None:
+    """A template of an average over its sum and count; None for other calls, and for types that need a state."""
+    if call.name not in MEANS or column.type != "DOUBLE":
+        return None
+    shares_parts = any(
+        other is not call
+        and (
+            other.name in ("avg", "count", "count_star")
+            or (other.name, other.arguments) == ("sum", call.arguments)
+        )
+        for other in node.calls.values()
+    )
+    return average(_type_of(planning, call.arguments[0]), divides=not node.keys or shares_parts)
+
+
+def _filled(template: str, values: Sequence[Expr]) -> Expr:
+    texts = template.format(*(f"\0{at}\0" for at in range(len(values)))).split("\0")
+    return term("", "(", *(values[int(text)] if at % 2 else text for at, text in enumerate(texts)), ")")

@@ -1,0 +1,210 @@
+"""Estimates of how many rows an operator gives.
+
+Filters on tables and numbers of distinct values are measured; joins assume that the side with fewer distinct keys has
+a subset of the other's. Nothing is measured before a decision asks for it.
+Promises: an estimate only chooses among plans with the same result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from math import prod
+
+from ...types import quote_identifier
+from .environment import Statistics
+from .expressions import (
+    EQUAL,
+    NOT_NULL,
+    Column,
+    Expr,
+    Trait,
+    connect,
+    op_of,
+    sql_of,
+    substitute,
+    uncast,
+    width,
+)
+from .operators import (
+    Aggregate,
+    Distinct,
+    Extend,
+    Filter,
+    Join,
+    JoinKind,
+    Lateral,
+    Limit,
+    Node,
+    Reference,
+    Scan,
+    SetOperation,
+    Source,
+    Unnest,
+)
+
+_SELECTIVITY = {EQUAL: 0.1, "IN": 0.2, NOT_NULL: 0.95, "!=": 0.9}
+_OTHER_SELECTIVITY = 0.4
+_UNNESTED_ROWS = 4
+_UNKNOWN_ROWS = 1000
+_SMALL_TABLE_ROWS = 200_000
+"""Up to this size, distinct values are counted under a table's filters, which makes the count useless for others."""
+
+
+class Estimator:
+    """Estimates for the plans of one query.
+
+    ctes: it may grow. places: how many may each aggregate their own rows. is_bound: it takes filters to keep all rows,
+    and so measures nothing that depends on the constants of the query.
+    """
+
+    def __init__(
+        self, statistics: Statistics, ctes: Mapping[str, Node], places: int, *, is_bound: bool = False
+    ) -> None:
+        self._statistics = statistics
+        self._ctes = ctes
+        self._places = places
+        self._is_bound = is_bound
+        self._rows: dict[Node, float] = {}
+        self._distinct: dict[tuple[Node, frozenset[Expr]], float] = {}
+
+    def rows(self, node: Node) -> float:
+        """The rows of an operator at all places together, copies counted once; one at least."""
+        if node not in self._rows:
+            self._rows[node] = max(1.0, self._count(node))
+        return self._rows[node]
+
+    def bytes(self, node: Node, columns: Iterable[Column]) -> float:
+        """The size of those of these columns that an operator has."""
+        return self.rows(node) * max(1, sum(width(one.type) for one in columns if one in node.columns))
+
+    def distinct(self, node: Node, expressions: Iterable[Expr]) -> float:
+        """The distinct combinations of these values in the rows of an operator."""
+        wanted = frozenset(uncast(one) for one in expressions if one.columns)
+        if not wanted:
+            return 1.0
+        if (node, wanted) not in self._distinct:
+            self._distinct[node, wanted] = max(1.0, self._combinations(node, wanted))
+        return self._distinct[node, wanted]
+
+    def matching_share(self, join: Join) -> float:
+        """The share of the rows of a join's left input whose keys the right input has."""
+        left = self.distinct(join.left, (key.left for key in join.keys))
+        return min(1.0, self.distinct(join.right, (key.right for key in join.keys)) / left)
+
+    def _count(self, node: Node) -> float:
+        match node:
+            case Scan():
+                return self._statistics.rows(node.table)
+            case Source():
+                known = node.rows or self._statistics.source_rows(sql_of(node.relation, str))
+                return _UNKNOWN_ROWS if known is None else known
+            case Reference():
+                return self.rows(self._ctes[node.name])
+            case Filter():
+                return self.rows(node.child) * self._selectivity(node)
+            case Join():
+                return self._joined(node)
+            case SetOperation():
+                return sum(map(self.rows, node.inputs))
+            case Aggregate() if node.is_partial:
+                return min(self.rows(node.child), self.distinct(node.child, node.keys) * self._places)
+            case Aggregate():
+                return sum(self.distinct(node.child, keys) for keys in node.sets or [node.keys])
+            case Distinct():
+                return self.distinct(node.child, node.keys)
+            case Limit():
+                return min(node.count, self.rows(node.child))
+            case Unnest() | Lateral():
+                return self.rows(node.child) * _UNNESTED_ROWS
+        return self.rows(node.inputs[0])
+
+    def _selectivity(self, node: Filter) -> float:
+        if self._is_bound:
+            return 1.0
+        if (found := _on_table(node)) is not None:
+            scan, condition = found
+            if (measured := self._statistics.selectivity(scan.table, condition)) is not None:
+                return measured
+        return _guess(node.conditions)
+
+    def _joined(self, join: Join) -> float:
+        left, right = self.rows(join.left), self.rows(join.right)
+        if join.kind is JoinKind.SEMI:
+            return left * self.matching_share(join)
+        if join.kind not in (JoinKind.INNER, JoinKind.LEFT, JoinKind.FULL):
+            return left
+        sides = (join.left, [key.left for key in join.keys]), (join.right, [key.right for key in join.keys])
+        others = 1.0 if self._is_bound else _OTHER_SELECTIVITY ** (len(join.conditions) - len(join.keys))
+        matches = left * right / max(self.distinct(*side) for side in sides) * others
+        if join.kind is JoinKind.INNER:
+            return matches
+        return max(matches, left, right if join.kind is JoinKind.FULL else 0)
+
+    def _combinations(self, node: Node, wanted: frozenset[Expr]) -> float:
+        match node:
+            case Extend():
+                return self.distinct(node.child, (substitute(one, node.values) for one in wanted))
+            case Reference():
+                return self.distinct(self._ctes[node.name], (substitute(one, node.outputs) for one in wanted))
+            case Scan():
+                found = self._measured(node, wanted, "")
+            case Filter() if (table := _on_table(node)) and self._is_small(table[0]) and not self._is_bound:
+                found = self._measured(table[0], wanted, table[1]) if _is_on(table[0], wanted) else None
+            case SetOperation():
+                each = (
+                    self.distinct(
+                        below, (substitute(one, dict(zip(node.outputs, own, strict=True))) for one in wanted)
+                    )
+                    for below, own in node.branches
+                )
+                found = sum(each)
+            case _:
+                found = self._of_inputs(node, wanted)
+        return self.rows(node) if found is None else min(found, self.rows(node))
+
+    def _of_inputs(self, node: Node, wanted: frozenset[Expr]) -> float | None:
+        """The combinations if the values of different inputs are independent; None for values that are made here."""
+        own = [one for one in wanted if not any(one.columns <= below.columns for below in node.inputs)]
+        if any(one.type != "BOOLEAN" for one in own):
+            return None
+        counts = [
+            self.distinct(below, (one for one in wanted if one.columns <= below.columns))
+            for below in node.inputs
+        ]
+        if isinstance(node, Join) and node.kind in (JoinKind.INNER, JoinKind.SEMI):
+            for key in node.keys:
+                if wanted <= {uncast(key.left), uncast(key.right)}:
+                    return min(self.distinct(node.left, [key.left]), self.distinct(node.right, [key.right]))
+        return prod(counts) * 2 ** len(own)
+
+    def _is_small(self, scan: Scan) -> bool:
+        return self.rows(scan) <= _SMALL_TABLE_ROWS
+
+    def _measured(self, scan: Scan, wanted: Collection[Expr], condition: str) -> float | None:
+        named = {scan.names[one] for one in wanted if isinstance(one, Column)}
+        is_unique = bool(scan.table.primary_key) and named >= set(scan.table.primary_key)
+        if is_unique or any(one.traits & Trait.VOLATILE for one in wanted):
+            return None
+        return self._statistics.distinct(scan.table, sorted(map(_writer(scan), wanted)), condition)
+
+
+def _guess(conditions: Iterable[Expr]) -> float:
+    return prod(_SELECTIVITY.get(op_of(one), _OTHER_SELECTIVITY) for one in conditions if one.columns)
+
+
+def _is_on(scan: Scan, expressions: Iterable[Expr]) -> bool:
+    return all(one.columns <= scan.columns for one in expressions)
+
+
+def _writer(scan: Scan) -> Callable[[Expr], str]:
+    return lambda expression: sql_of(expression, lambda column: quote_identifier(scan.names[column]))
+
+
+def _on_table(node: Filter) -> tuple[Scan, str] | None:
+    """The table that a filter is applied to, and its condition as SQL; None if it is applied to anything else."""
+    below, condition = node.child, connect("AND", node.conditions)
+    while isinstance(below, Extend):
+        below, condition = below.child, substitute(condition, below.values)
+    if not isinstance(below, Scan) or condition.traits & Trait.VOLATILE:
+        return None
+    return below, _writer(below)(condition)

@@ -1,0 +1,156 @@
+"""Turns correlated subqueries into plain joins.
+
+DuckDB evaluates a correlated subquery for a *domain*: the distinct values of the outer columns that it uses. The domain
+ties the subquery to the outer rows, which would both have to move. Any duplicate-free superset of the domain gives the
+same result (Neumann and Kemper, "Unnesting Arbitrary Queries", 2015), so it is replaced by the expressions that it is
+equated with.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import reduce
+
+from .expressions import (
+    EQUAL,
+    NOT_DISTINCT,
+    Column,
+    Expr,
+    arguments_of,
+    is_not_null,
+    op_of,
+    substitute,
+)
+from .join_graph import flatten, is_inner_join
+from .operators import (
+    Extend,
+    Filter,
+    Join,
+    JoinKind,
+    Lateral,
+    Node,
+    Query,
+    Reference,
+    Unnest,
+    filtered,
+    join_key,
+)
+from .reader import DOMAIN
+
+
+def decorrelate(query: Query) -> Query:
+    """The query without the domains that can be replaced, and with each CTE that is read once in its place."""
+    if any(name.startswith(DOMAIN) for name in query.ctes):
+        ctes = {name: _decorrelated(node) for name, node in query.ctes.items()}
+        query = replace(query, root=_decorrelated(query.root), ctes=ctes)
+    return _inlined(query)
+
+
+def _inlined(query: Query) -> Query:
+    def references(node: Node) -> list[str]:
+        return [one.name for one in node.walk() if isinstance(one, Reference)]
+
+    def inline(node: Node) -> Node:
+        if isinstance(node, Reference) and reads[node.name] == 1:
+            return Extend(inline(query.ctes[node.name]), node.outputs)
+        return node.mapped(inline)
+
+    reads = Counter(references(query.root))
+    for name in reversed(list(query.ctes)):
+        if reads[name]:
+            reads.update(references(query.ctes[name]))
+    ctes = {name: inline(node) for name, node in query.ctes.items() if reads[name] > 1}
+    return replace(query, root=inline(query.root), ctes=ctes)
+
+
+def _is_domain(node: Node) -> bool:
+    return isinstance(node, Reference) and node.name.startswith(DOMAIN)
+
+
+def _decorrelated(node: Node) -> Node:
+    node = node.mapped(_decorrelated)
+    if not isinstance(node, Join):
+        return node
+    if node.kind in (JoinKind.SEMI, JoinKind.ANTI):
+        return _with_outer_columns(node)
+    if node.kind in (JoinKind.INNER, JoinKind.LEFT) and (hoisted := _hoisted(node)) is not None:
+        return hoisted
+    return _with_equal_values(node) if is_inner_join(node) else node
+
+
+def _equal_values(
+    domain: Node, others: frozenset[Column], conditions: Sequence[Expr], ops: Sequence[str]
+) -> dict[Column, Expr] | None:
+    """For each column of a domain, an expression over other columns that it is equated with; None if one has none."""
+    keys = (join_key(one, domain.columns, others) for one in conditions if not one.traits)
+    values = {key.left: key.right for key in keys if key and key.op in ops and isinstance(key.left, Column)}
+    return values if values.keys() == domain.columns else None
+
+
+def _substituted(conditions: Sequence[Expr], values: dict[Column, Expr]) -> list[Expr]:
+    """The conditions with these values in them, where comparing a value with itself is simplified."""
+    found: list[Expr] = []
+    for condition in (substitute(one, values) for one in conditions):
+        op, sides = op_of(condition), arguments_of(condition)
+        if op not in (EQUAL, NOT_DISTINCT) or sides[0] != sides[1]:
+            found.append(condition)
+        elif op == EQUAL:
+            found.append(is_not_null(sides[0]))
+    return found
+
+
+def _product(relations: Sequence[Node]) -> Node:
+    return reduce(lambda left, right: Join(JoinKind.INNER, left, right), relations)
+
+
+def _with_equal_values(node: Node) -> Node:
+    """Inner joins without a domain whose columns are all equated with those of the other relations."""
+    graph = flatten(node, _is_domain)
+    for domain in filter(_is_domain, graph.relations):
+        others = [one for one in graph.relations if one is not domain]
+        columns = frozenset().union(*(one.columns for one in others))
+        values = _equal_values(domain, columns, graph.conditions, (EQUAL, NOT_DISTINCT))
+        if values is not None:
+            joined = filtered(_product(others), _substituted(graph.conditions, values))
+            return Extend(Extend(_with_equal_values(joined), values), graph.aliases)
+    return node
+
+
+def _with_outer_columns(join: Join) -> Join:
+    """A semi or anti join that compares the outer columns themselves, where its right input compared the domain."""
+    graph = flatten(join.right, _is_domain)
+    own = [substitute(one, graph.aliases) for one in join.conditions]
+    for domain in filter(_is_domain, graph.relations):
+        others = [one for one in graph.relations if one is not domain]
+        values = _equal_values(domain, join.left.columns, own, (NOT_DISTINCT,))
+        if others and values is not None:
+            inner = [one for one in graph.conditions if one.columns.isdisjoint(values)]
+            outer = _substituted([*own, *(one for one in graph.conditions if one not in inner)], values)
+            return replace(join, right=filtered(_product(others), inner), conditions=tuple(outer))
+    return join
+
+
+def _hoisted(join: Join) -> Node | None:
+    """The operators that the right input applies to each row of a domain, applied to each row of the left input."""
+    chain: list[Node] = []
+    node, conditions = join.right, list(join.conditions)
+    while not _is_domain(node):
+        keeps_rows = isinstance(node, Extend) or (isinstance(node, Join) and node.kind is JoinKind.LEFT)
+        is_by_row = isinstance(node, Filter | Unnest | Lateral) or (
+            isinstance(node, Join) and node.kind.is_left_driven
+        )
+        if not keeps_rows and not (is_by_row and join.kind is JoinKind.INNER):
+            return None
+        if isinstance(node, Extend):
+            conditions = [substitute(one, node.values) for one in conditions]
+        chain.append(node)
+        node = node.inputs[0]
+    values = _equal_values(node, join.left.columns, conditions, (NOT_DISTINCT,))
+    if values is None or len(conditions) != len(values):
+        return None
+    node = Extend(join.left, values)
+    for operator in reversed(chain):
+        node = operator.with_inputs([node, *operator.inputs[1:]])
+    return node

@@ -1,0 +1,264 @@
+"""Decides where each operator runs, and puts an exchange wherever its input is elsewhere.
+
+Promises: operators stay with their rows as long as that gives the right result. What may differ between evaluations is
+evaluated once.
+Leaves to others: joins (`joins.py`) and aggregates (`aggregates.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ..plan import MoveKind
+from .aggregates import place_aggregate
+from .environment import Environment, Statistics
+from .expressions import Column, Columns, Expr, Trait, arguments_of, op_of, sql_of, substitute, term
+from .joins import place_join
+from .operators import (
+    Aggregate,
+    Clause,
+    Distinct,
+    Extend,
+    Filter,
+    Join,
+    Limit,
+    Node,
+    Query,
+    Reference,
+    Scan,
+    SetOperation,
+    Site,
+    Sort,
+    Source,
+    Unary,
+    Window,
+)
+from .placement import COORDINATOR, Kind, Placed, Placement, Planning, Scheme, at_own_place, exchange
+from .routing import route
+
+_INTEGER_CONSTANT = re.compile(r"(?:CAST\()*\d+(?: AS \w+\))*")
+_MOST_ROWS = 2**62
+
+
+class Distribution:
+    """Plans one query."""
+
+    def __init__(
+        self, query: Query, environment: Environment, statistics: Statistics, columns: Columns
+    ) -> None:
+        self._query = query
+        self.planning = Planning(environment, statistics, columns, dict(query.ctes), self._place)
+
+    def distributed(self) -> Query:
+        """The query with its exchanges; its root runs at the coordinator. Raises UnsupportedError."""
+        wanted = frozenset(self._query.outputs)
+        root = self._place(self._query.root, wanted, is_final=True)
+        root = self.planning.at_coordinator(root, wanted, "the result goes to the client")
+        ctes = {name: placed.node for name, placed in self.planning.shared.items()}
+        return replace(self._query, root=root.node, ctes=ctes)
+
+    def _place(self, node: Node, wanted: frozenset[Column], *, is_final: bool = False) -> Placed:
+        """is_final: no join is above it, so rows that have to meet can do so at the coordinator."""
+        match node:
+            case Scan():
+                placed = self._scan(node, ())
+            case Filter(child=Scan() as scan) if not node.traits & Trait.PINNED:
+                placed = self._scan(scan, node.conditions).under(node)
+            case Source():
+                placed = self._source(node)
+            case Reference():
+                placed = self._reference(node)
+            case Join():
+                placed = place_join(self.planning, node, wanted)
+            case SetOperation():
+                placed = self._set_operation(node, is_final=is_final)
+            case Limit():
+                placed = self._limit(node, wanted, is_final=is_final)
+            case Unary():
+                placed = self._unary(node, wanted, is_final=is_final)
+            case _:
+                raise AssertionError(node)
+        placement = placed.placement if node.is_deterministic else placed.placement.once()
+        return Placed(placed.node, placement, node)
+
+    def _scan(self, scan: Scan, conditions: Sequence[Expr]) -> Placed:
+        planning, table = self.planning, scan.table
+        found = route(scan, conditions, planning.environment)
+        node = replace(scan, route=found)
+        if table.is_reference:
+            return Placed(node, Placement(Kind.REPLICATED, planning.groups))
+        if table.placements == (len(planning.groups),):
+            return Placed(node, Placement(Kind.SINGLE, (COORDINATOR,)))
+        active = tuple(sorted(table.placements[shard] for shard in found.shards or (0,)))
+        if len(active) == 1:
+            return Placed(node, Placement(Kind.SINGLE, active))
+        by_name = {name: column for column, name in scan.names.items() if not column.collation}
+        placement = Placement(Kind.PARTITIONED, table.placements, active)
+        if table.shard_key and by_name.keys() >= set(table.shard_key):
+            keys = tuple(frozenset[Expr]({by_name[name]}) for name in table.shard_key)
+            placement = replace(placement, scheme=Scheme(table.placements, table), keys=keys)
+        return Placed(node, placement)
+
+    def _source(self, node: Source) -> Placed:
+        if node.site is Site.COORDINATOR:
+            return Placed(node, Placement(Kind.SINGLE, (COORDINATOR,)))
+        if node.site is Site.RECURSION:
+            return Placed(node, Placement(Kind.SINGLE, self.planning.everywhere, is_fixed=True))
+        return Placed(node, Placement(Kind.REPLICATED, self.planning.everywhere))
+
+    def _reference(self, node: Reference) -> Placed:
+        if node.name not in self.planning.shared:
+            read = (one for one in self._query.walk() if isinstance(one, Reference) and one.name == node.name)
+            wanted = frozenset(column for one in read for column in one.outputs.values())
+            self.planning.share(node.name, self._place(self._query.ctes[node.name], wanted))
+        return self.planning.read(node)
+
+    def _unary(self, node: Unary, wanted: frozenset[Column], *, is_final: bool) -> Placed:
+        planning, needed = self.planning, node.needs(wanted) & node.child.columns
+        if isinstance(node, Filter) and isinstance(node.child, Window) and not node.traits:
+            return self._window(node.child, needed, node.conditions, is_final=is_final).under(node)
+        if isinstance(node, Window):
+            return self._window(node, wanted, (), is_final=is_final)
+        child = self._input(node, needed, is_final=is_final)
+        match node:
+            case Aggregate():
+                return place_aggregate(planning, node, child, is_final=is_final)
+            case Extend():
+                pairs = ((value, column) for column, value in node.values.items())
+                return Placed(child.under(node).node, child.placement.with_equal(pairs))
+            case Distinct() if not child.placement.keeps_together(node.keys):
+                reason = "DISTINCT ON compares rows of all groups"
+                child = planning.together(child.under(node), node.keys, needed, reason, is_final=is_final)
+            case Sort() if is_final:
+                child = self._for_client(child, needed, "the rows are sorted for the client")
+            case Sort() | Clause(is_local=False) if child.placement.is_partitioned:
+                child = planning.gather(child, needed, "the rows are sorted or sampled as a whole")
+        return child.under(node)
+
+    def _input(self, node: Unary, needed: frozenset[Column], *, is_final: bool) -> Placed:
+        child = self._place(node.child, needed, is_final=is_final)
+        if node.traits & Trait.PINNED:
+            return self.planning.at_coordinator(child, needed, "a function needs the session")
+        return child
+
+    def _for_client(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
+        """The rows at the coordinator, unless they must stay."""
+        return self.planning.at_coordinator(placed, wanted, reason) if placed.can_move else placed
+
+    def _window(
+        self, node: Window, wanted: frozenset[Column], conditions: Sequence[Expr], *, is_final: bool
+    ) -> Placed:
+        """conditions: those that its rows are filtered by next."""
+        needed = node.needs(wanted) & node.child.columns
+        child = self._input(node, needed, is_final=is_final)
+        if not child.placement.keeps_together(node.partition):
+            if (bound := _rank_bound(node, conditions)) is not None:
+                # A row that is not among the first at its own place is not among the first of all.
+                ((rank, call),) = node.values.items()
+                local = self.planning.columns.like(rank)
+                ranked = Window(child.node, {local: call}, node.partition)
+                child = Placed(Filter(ranked, (substitute(bound, {rank: local}),)), child.placement)
+            reason = "a window function needs all rows of a partition"
+            child = self.planning.together(child, node.partition, needed, reason, is_final=is_final)
+        return Placed(child.under(node).node, child.placement.once())
+
+    def _limit(self, node: Limit, wanted: frozenset[Column], *, is_final: bool) -> Placed:
+        """Each place keeps its own first rows before they meet."""
+        sort = node.child if isinstance(node.child, Sort) and not node.child.traits else None
+        needed = wanted if sort is None else sort.needs(wanted)
+        child = self._place(node.child if sort is None else sort.child, needed, is_final=is_final)
+
+        def sorted_(placed: Placed) -> Placed:
+            return placed if sort is None else placed.under(sort)
+
+        is_far = (
+            is_final and sort is not None and COORDINATOR not in child.placement.places and child.can_move
+        )
+        if child.placement.is_partitioned or is_far:
+            if (most := node.count + node.offset) < _MOST_ROWS:
+                child = sorted_(child).under(Limit(child.node, most))
+            child = self.planning.gather(child, needed, "the first rows of each group are compared")
+        return sorted_(child).under(node)
+
+    def _set_operation(self, node: SetOperation, *, is_final: bool) -> Placed:
+        is_final = is_final and not node.recursion
+        branches = [self._place(below, frozenset(own), is_final=is_final) for below, own in node.branches]
+        spread = [one.placement for one in branches if one.placement.is_partitioned]
+        if node.is_union_all and spread:
+            places = max((one.places for one in spread), key=len)
+            stay = [_is_within(one.placement, places) for one in branches]
+            if all(stay) or (not is_final and all(one.can_move for one in branches)):
+                return _concatenated(node, branches, places)
+        return self._at_one_place(node, branches)
+
+    def _at_one_place(self, node: SetOperation, branches: Sequence[Placed]) -> Placed:
+        planning = self.planning
+        places, moved = planning.everywhere, list(branches)
+        # Those that cannot move decide on the place.
+        for at, branch in sorted(enumerate(branches), key=lambda pair: pair[1].can_move):
+            common = tuple(place for place in places if place in branch.placement.places)
+            if branch.placement.is_partitioned or not common:
+                reason = f"{node.operation} needs its inputs at one place"
+                moved[at] = planning.gather(branch, frozenset(node.branches[at][1]), reason)
+            else:
+                places = common
+        is_replicated = all(one.placement.kind is Kind.REPLICATED for one in moved) and node.is_union_all
+        is_fixed = any(one.placement.is_fixed for one in moved)
+        if node.recursion:
+            working = (one for one in node.walk() if isinstance(one, Source) and one.site is Site.RECURSION)
+            own = all(node.name in sql_of(one.relation, str) for one in working)
+            is_fixed = is_fixed and (not own or places == (COORDINATOR,))
+        placement = Placement(Kind.REPLICATED if is_replicated else Kind.SINGLE, places, is_fixed=is_fixed)
+        return Placed(node.with_inputs([one.node for one in moved]), placement)
+
+
+def _is_within(placement: Placement, places: Sequence[int]) -> bool:
+    """Whether an input of UNION ALL can be evaluated at all these places, and needs no other."""
+    if placement.is_partitioned:
+        return set(placement.places) == set(places)
+    return set(placement.places) >= set(places) and not placement.is_fixed
+
+
+def _concatenated(node: SetOperation, branches: Sequence[Placed], places: tuple[int, ...]) -> Placed:
+    """UNION ALL at each of these places. The first of them gets the rows that are not partitioned over them."""
+    first = term("literal", str(places[0]))
+    inputs: list[Node] = []
+    placements: list[Placement] = []
+    for branch, (_, own) in zip(branches, node.branches, strict=True):
+        placement = branch.placement
+        if _is_within(placement, places) and placement.is_partitioned:
+            inputs.append(branch.node)
+            placements.append(placement.renamed(dict(zip(own, node.outputs, strict=True))))
+            continue
+        if _is_within(placement, places):
+            inputs.append(at_own_place(branch.node, first))
+        else:
+            reason = "the other inputs of UNION ALL are at other groups"
+            inputs.append(exchange(branch, MoveKind.REPARTITION, frozenset(own), reason, first))
+        placements.append(Placement(Kind.PARTITIONED, places, places[:1]))
+    active = tuple(sorted({place for one in placements for place in one.active}))
+    placement, scheme = Placement(Kind.PARTITIONED, places, active), placements[0].scheme
+    if scheme is not None and all(
+        one.scheme is not None and scheme.matches(one.scheme) and len(one.keys) == len(placements[0].keys)
+        for one in placements
+    ):
+        keys = tuple(map(frozenset.intersection, *(one.keys for one in placements)))
+        placement = replace(placement, scheme=scheme, keys=keys) if all(keys) else placement
+    return Placed(node.with_inputs(inputs), placement)
+
+
+def _rank_bound(window: Window, conditions: Sequence[Expr]) -> Expr | None:
+    """A condition that keeps the first rows of each partition, if only those are wanted of a ranking."""
+    if len(window.values) != 1 or window.traits & Trait.VOLATILE:
+        return None
+    ((rank, call),) = window.values.items()
+    if op_of(call) not in ("row_number", "rank", "dense_rank") or "() OVER" not in sql_of(call, str):
+        return None
+    for condition in conditions:
+        if op_of(condition) in ("=", "<", "<=", "BETWEEN"):
+            subject, *_, most = arguments_of(condition)
+            if subject is rank and not most.columns and _INTEGER_CONSTANT.fullmatch(sql_of(most, str)):
+                return term("<=", "(", rank, " <= ", most, ")")
+    return None

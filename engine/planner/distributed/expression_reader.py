@@ -1,0 +1,282 @@
+"""Reads the expressions of DuckDB's exported SQL, in which every operator has its parentheses.
+
+Promises: calls that are constant within a statement, such as `now()`, become literals, so all groups use one value.
+Leaves to others: clauses and relations (`reader.py`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import field
+from itertools import pairwise
+
+from ...lazy import dataclass
+from ..mergeable import AGGREGATES
+from .environment import Environment
+from .expressions import (
+    BOOLEAN,
+    COMPARISONS,
+    NOT_DISTINCT,
+    Column,
+    Columns,
+    Expr,
+    Term,
+    Trait,
+    cast,
+    compare,
+    connect,
+    is_not_null,
+    over_nulls,
+    separated,
+    term,
+)
+from .operators import Call
+from .tokens import Span, Tokens, unquoted
+
+CLOCKS = frozenset(
+    {
+        *("now", "get_current_timestamp", "transaction_timestamp", "current_date", "today"),
+        *("get_current_time", "current_localtime", "current_localtimestamp"),
+    }
+)
+"""The functions that tell the time of the statement."""
+SYSTEM = '"system"'
+
+_STABLE = CLOCKS | {"current_setting", "current_database", "current_schema", "getvariable"}
+_RANDOM = frozenset({"random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "sleep_ms"})
+_FALLIBLE = frozenset({"error", "strptime"})
+_INFIX = frozenset({"+", "-", "*"})
+_BEFORE_OPERAND = frozenset({"AND", "OR", "NOT", "WHEN", "THEN", "ELSE", "FROM", "BETWEEN", "WHERE", "BY"})
+_BINARY_COLLATIONS = frozenset({"c", "posix", "binary"})
+_LITERAL = re.compile(r"[0-9]|[eE]?'|(?:TRUE|FALSE|NULL)$")
+_SPELLINGS = {'"JSON"': "JSON", "TIMESTAMPTZ": "TIMESTAMP WITH TIME ZONE"}
+
+Item = str | Expr
+
+
+@dataclass(slots=True)
+class Extracted:
+    """The calls in one select list that need an operator of their own, by the column that stands for each."""
+
+    aggregates: dict[Column, Call] = field(default_factory=dict)
+    windows: dict[tuple[Expr, ...], dict[Column, Expr]] = field(default_factory=dict)
+    unnests: dict[Column, Expr] = field(default_factory=dict)
+
+
+class ExpressionReader:
+    """Reads those of one text.
+
+    scope: the columns of each alias. mark: the result of the last mark join. extracted: what was taken out of the
+    expressions since it was last replaced.
+    """
+
+    def __init__(self, tokens: Tokens, environment: Environment, columns: Columns) -> None:
+        self._tokens = tokens
+        self._environment = environment
+        self._functions = environment.functions()
+        self._columns = columns
+        self.scope: dict[str, dict[str, Column]] = {}
+        self.mark: Column | None = None
+        self.extracted = Extracted()
+
+    def read(self, span: Span) -> Expr:
+        """The expression in a span."""
+        return _combined(self._items(span), is_enclosed=False)
+
+    def read_list(self, span: Span) -> tuple[Expr, ...]:
+        """The expressions in a list with commas."""
+        return tuple(self.read(item) for item in self._tokens.split(span))
+
+    def type_of(self, expression: Expr) -> str:
+        """Its type, for which DuckDB is asked if the text does not tell it."""
+        return expression.type or self._environment.types(over_nulls(expression))[0]
+
+    def function_name(self, token: str) -> str:
+        """How to call a built-in function: by its full name if a macro hides it."""
+        known = self._functions.get(unquoted(token))
+        return f"{SYSTEM}.main.{token}" if known is not None and known.kind == "macro" else token
+
+    def _items(self, span: Span) -> list[Item]:
+        """The operands of a span, and the tokens between them."""
+        at, end = span
+        items: list[Item] = []
+        while at < end:
+            at = self._next_item(at, items)
+        return items
+
+    def _next_item(self, at: int, items: list[Item]) -> int:
+        """Add what begins at an index to the items, and return the index behind it."""
+        tokens = self._tokens
+        token, following = tokens[at], tokens[at + 1]
+        if following == "." and token in self.scope:
+            if (column := self.scope[token].get(tokens[at + 2])) is None:
+                raise tokens.unexpected(at + 2)
+            items.append(column)
+            return at + 3
+        if token == SYSTEM and tokens[at + 5] == "(":
+            call, at = self._call(at + 4)
+            items.append(call)
+            return at
+        if following == "(" and token in ("CAST", "TRY_CAST", "unnest", "GROUPING"):
+            items.append(self._special(token, tokens.inside(at + 1)))
+            return tokens.behind(at + 1)
+        if token == "COLLATE":
+            return self._collated(at + 1, items)
+        if token == "(":
+            self._parenthesis(at, items)
+        elif token == "CASE":
+            items.append(term("CASE", "(CASE ", *_spaced(self._items(tokens.inside(at))), " END)"))
+        elif token in ("[", "{"):
+            inner = _spaced(self._items(tokens.inside(at)))
+            subject = [items.pop()] if items and not isinstance(items[-1], str) else []
+            items.append(term("", *subject, token, *inner, tokens[tokens.behind(at) - 1]))
+        elif token == "__mark_join_marker" and self.mark is not None:
+            items.append(self.mark)
+        elif _LITERAL.match(token) and "IS" not in (tokens[at - 1], tokens[at - 2]):
+            items.append(term("literal", token))
+        else:
+            items.append(token)
+        return tokens.behind(at)
+
+    def _parenthesis(self, at: int, items: list[Item]) -> None:
+        tokens = self._tokens
+        inside, before = tokens.inside(at), items[-1] if items else None
+        if tokens[at + 1] in ("SELECT", "WITH"):
+            raise tokens.unexpected(at + 1)
+        if before == "IN" and len(items) > 1 and not isinstance(subject := items[-2], str):
+            listed = separated(", ", self.read_list(inside))
+            items[-2:] = [term("IN", "(", subject, " IN (", *listed, "))", sql_type=BOOLEAN)]
+        elif isinstance(before, str) and before.isidentifier() and before not in _BEFORE_OPERAND:
+            items[-1] = term("", f"{before}(", *_spaced(self._items(inside)), ")")
+        else:
+            items.append(_combined(self._items(inside), is_enclosed=True))
+
+    def _collated(self, at: int, items: list[Item]) -> int:
+        end = at + 1
+        while self._tokens[end] == ".":
+            end += 2
+        name = self._tokens.text((at, end))
+        collation = "" if unquoted(name).lower() in _BINARY_COLLATIONS else name
+        subject = items.pop()
+        sql_type = "" if isinstance(subject, str) else subject.type
+        items.append(term("COLLATE", subject, f" COLLATE {name}", sql_type=sql_type, collation=collation))
+        return end
+
+    def _special(self, word: str, inside: Span) -> Expr:
+        if word == "GROUPING":
+            return self._aggregate(Call("grouping", word, self.read_list(inside)))
+        if word == "unnest":
+            call = term(word, "unnest(", self.read(inside), ")")
+            column = self._columns.new(word, self.type_of(call))
+            self.extracted.unnests[column] = call
+            return column
+        middle = next(self._tokens.find(inside, ("AS",)))
+        value = self.read((inside[0], middle))
+        sql_type = self._tokens.text((middle + 1, inside[1]))
+        sql_type = (
+            sql_type.replace(" ", "")
+            if sql_type.startswith("DECIMAL")
+            else _SPELLINGS.get(sql_type, sql_type)
+        )
+        return (
+            cast(value, sql_type)
+            if word == "CAST"
+            else term(word, "TRY_CAST(", value, f" AS {sql_type})", sql_type=sql_type)
+        )
+
+    def _call(self, at: int) -> tuple[Expr, int]:
+        """The call of the function whose name is at this index, and the index behind it."""
+        tokens = self._tokens
+        name, function = unquoted(tokens[at]), self.function_name(tokens[at])
+        end, condition = tokens.behind(at + 1), None
+        if tokens[end] == "FILTER":
+            start, stop = tokens.inside(end + 1)
+            condition, end = (start + 1, stop), stop + 1
+        if tokens[end] == "OVER":
+            return self._window(name, function, at + 1, end + 1), tokens.behind(end + 1)
+        known = self._functions.get(name)
+        if name in AGGREGATES or (known is not None and known.kind == "aggregate"):
+            suffix = " EXPORT_STATE" if tokens[end] == "EXPORT_STATE" else ""
+            start, stop = tokens.inside(at + 1)
+            is_distinct = tokens[start] == "DISTINCT"
+            order = next(tokens.find((start, stop), ("ORDER",)), stop)
+            arguments, keys = self.read_list((start + is_distinct, order)), self.read_list((order + 2, stop))
+            only = None if condition is None else self.read(condition)
+            return self._aggregate(
+                Call(name, function, arguments, is_distinct, keys, only, suffix)
+            ), end + bool(suffix)
+        arguments = self.read_list(tokens.inside(at + 1))
+        return self._scalar(name, function, arguments, is_consistent=known is None or known.consistent), end
+
+    def _scalar(self, name: str, function: str, arguments: Sequence[Expr], *, is_consistent: bool) -> Expr:
+        if name in _INFIX and len(arguments) == 2 and not function.startswith(SYSTEM):
+            return term(name, "(", arguments[0], f" {name} ", arguments[1], ")")
+        if name in _FALLIBLE:
+            traits = Trait.FALLIBLE
+        elif is_consistent:
+            traits = Trait.NONE
+        else:
+            traits = Trait.VOLATILE if name in _RANDOM else Trait.VOLATILE | Trait.PINNED
+        call = term(name, f"{function}(", *separated(", ", arguments), ")", traits=traits)
+        if name in _STABLE and not call.columns:
+            text, sql_type = self._environment.literal(over_nulls(call, "{}"))
+            return cast(term("literal", text), sql_type)
+        return call
+
+    def _aggregate(self, call: Call) -> Column:
+        if call.name in ("count", "count_star", "grouping") and not call.suffix:
+            sql_type = "BIGINT"
+        else:
+            bare = Call(call.name, call.function, call.arguments, order=call.order, suffix=call.suffix)
+            sql_type = self.type_of(bare.expression)
+        sample = f"({over_nulls(call.expression)})" if call.suffix else ""
+        column = self._columns.new(call.name, sql_type, sample=sample)
+        self.extracted.aggregates[column] = call
+        return column
+
+    def _window(self, name: str, function: str, arguments: int, over: int) -> Column:
+        """arguments, over: the indexes of the parentheses."""
+        tokens = self._tokens
+        start, stop = tokens.inside(over)
+        partition: tuple[Expr, ...] = ()
+        if tokens[start] == "PARTITION":
+            end = next(tokens.find((start, stop), ("ORDER", "ROWS", "RANGE", "GROUPS")), stop)
+            partition = self.read_list((start + 2, end))
+        pieces = [f"{function}(", *_spaced(self._items(tokens.inside(arguments))), ") "]
+        call = term(name, *pieces, *_spaced(self._items((tokens.behind(arguments), stop + 1))))
+        is_number = name in ("row_number", "rank", "dense_rank", "count")
+        column = self._columns.new(name, "BIGINT" if is_number else self.type_of(call))
+        self.extracted.windows.setdefault(partition, {})[column] = call
+        return column
+
+
+def _combined(items: Sequence[Item], *, is_enclosed: bool) -> Expr:
+    """One expression of operands and the tokens between them. is_enclosed: they were in parentheses."""
+    operands = [item for item in items if not isinstance(item, str)]
+    shape = " ".join(item if isinstance(item, str) else "_" for item in items)
+    if shape == "_":
+        return operands[0]
+    if len(operands) == 2 and (op := shape[2:-2]) in COMPARISONS | {NOT_DISTINCT}:
+        return compare(operands[0], op, operands[1])
+    for op in ("AND", "OR"):
+        if operands and shape == f" {op} ".join("_" * len(operands)):
+            return connect(op, operands)
+    if shape == "_ IS NOT NULL":
+        return is_not_null(operands[0])
+    known = {"NOT _": "NOT", "_ BETWEEN _ AND _": "BETWEEN", "_ IS NULL": "IS NULL"}.get(shape)
+    if known is not None:
+        return term(known, "(", *_spaced(items), ")", sql_type=BOOLEAN)
+    return _generic(items, is_enclosed=is_enclosed)
+
+
+def _generic(items: Sequence[Item], *, is_enclosed: bool) -> Term:
+    return term("", "(", *_spaced(items), ")") if is_enclosed else term("", *_spaced(items))
+
+
+def _spaced(items: Sequence[Item]) -> list[Item]:
+    """The items with blanks between them."""
+    pieces = list(items[:1])
+    for _, item in pairwise(items):
+        pieces += [item] if item == "," else [" ", item]
+    return pieces

@@ -1,0 +1,193 @@
+"""Cuts a distributed query at its exchanges into the fragments and moves of a `Plan`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import ceil
+
+from ...types import quote_identifier
+from ..plan import (
+    Fragment,
+    FragmentSlot,
+    Move,
+    MoveKind,
+    MoveSlot,
+    Piece,
+    PlaceSlot,
+    Plan,
+    TableRoute,
+    TableSlot,
+)
+from ..tier import Tier
+from .cardinality import Estimator
+from .description import hint, steps
+from .environment import Environment
+from .expressions import Column, label, sql_of, typed_null
+from .operators import Exchange, Node, Query, Reference, Scan, Site, Source
+from .placement import COORDINATOR, THIS_PLACE
+from .pruning import in_order
+from .writer import NO_COLUMN, Writer
+
+Places = tuple[int, ...]
+
+
+def cut(query: Query, environment: Environment, catalog_version: int, estimator: Estimator | None) -> Plan:
+    """The plan of a query whose exchanges are placed. estimator: for the sizes and hints that EXPLAIN shows."""
+    return _Cutter(query, environment, estimator).plan(catalog_version)
+
+
+def _within(top: Node) -> Iterator[Node]:
+    """The operators of the fragment with this top, the exchanges that it reads included."""
+    yield top
+    if not isinstance(top, Exchange):
+        for below in top.inputs:
+            yield from _within(below)
+
+
+class _Cutter:
+    """A fragment is known by what it gives its rows to: an exchange, the name of a CTE, or None for the client."""
+
+    def __init__(self, query: Query, environment: Environment, estimator: Estimator | None) -> None:
+        self._query = query
+        self._environment = environment
+        self._estimator = estimator
+        self._places: dict[Exchange | str | None, Places] = {None: (COORDINATOR,)}
+        self._readers: dict[str, dict[Exchange | str | None, None]] = {name: {} for name in query.ctes}
+        self._read: dict[str, set[Column]] = {name: set() for name in query.ctes}
+        self._kept: dict[str, Move] = {}
+        self._hints: list[str] = []
+        self._count = 0
+        self._visit(query.root, None)
+        for name in reversed(list(query.ctes)):
+            readers = self._readers[name]
+            places = tuple(sorted({place for reader in readers for place in self._places[reader]}))
+            if len(readers) > 1 and places != (COORDINATOR,):
+                self._places[name], readers = places, {name: None}
+            for reader in readers:
+                self._visit(query.ctes[name], reader)
+
+    def _visit(self, top: Node, fragment: Exchange | str | None) -> None:
+        for node in _within(top):
+            if isinstance(node, Reference):
+                self._readers[node.name][fragment] = None
+                self._read[node.name].update(node.outputs.values())
+            elif isinstance(node, Exchange):
+                self._places[node] = node.sources
+                self._visit(node.child, node)
+
+    def plan(self, catalog_version: int) -> Plan:
+        query = self._query
+        pieces = self._pieces(None, query.root, query.outputs, [*map(quote_identifier, query.names)])
+        merge = tuple(piece for piece in pieces if isinstance(piece, str | FragmentSlot))
+        at_groups = [
+            node for key in self._places if self._places[key] != (COORDINATOR,) for node in self._nodes(key)
+        ]
+        done = {"the groups": steps(at_groups) or "scan", "the coordinator": steps(self._nodes(None))}
+        return Plan(
+            Tier.SPLIT,
+            "; ".join(f"on {who}: {what}" for who, what in done.items() if what),
+            _routes(query.walk()),
+            catalog_version,
+            merge=merge,
+            reads_more=any(isinstance(one, Source) and one.site is Site.COORDINATOR for one in query.walk()),
+            is_bound=True,
+            hints=tuple(dict.fromkeys(self._hints)),
+        )
+
+    def _inlined(self, fragment: Exchange | str | None) -> list[str]:
+        """The CTEs that are part of a fragment's text."""
+        return [
+            name
+            for name, readers in self._readers.items()
+            if fragment in readers and name not in self._places
+        ]
+
+    def _nodes(self, fragment: Exchange | str | None) -> list[Node]:
+        """The operators of a fragment, inputs first."""
+        if isinstance(fragment, Exchange):
+            top = fragment.child
+        else:
+            top = self._query.root if fragment is None else self._query.ctes[fragment]
+        tops = [*(self._query.ctes[name] for name in self._inlined(fragment)), top]
+        return [node for one in tops for node in reversed(list(_within(one)))]
+
+    def _pieces(
+        self,
+        fragment: Exchange | str | None,
+        top: Node,
+        columns: Sequence[Column],
+        names: Sequence[str] | None,
+    ) -> list[Piece | FragmentSlot]:
+        places, slots = self._places[fragment], list[Piece | FragmentSlot]()
+
+        def name_of(node: Scan | Exchange | Reference) -> str:
+            if isinstance(node, Reference) and node.name not in self._places:
+                return node.name
+            if isinstance(node, Scan) and places == (COORDINATOR,):
+                return self._environment.name_at_coordinator(node.table)
+            slots.append(self._slot(node, places))
+            return f"\0{len(slots) - 1}\0"
+
+        writer = Writer(name_of)
+        ctes = [
+            f"{name} AS MATERIALIZED ({writer.query(self._query.ctes[name], in_order(self._read[name]))})"
+            for name in self._inlined(fragment)
+        ]
+        text = (f"WITH {', '.join(ctes)} " if ctes else "") + writer.query(top, columns, names)
+        slots.append(PlaceSlot())
+        texts = text.replace(THIS_PLACE, "\0-1\0").split("\0")
+        return [slots[int(part)] if at % 2 else part for at, part in enumerate(texts)]
+
+    def _slot(self, node: Scan | Exchange | Reference, places: Places) -> Piece | FragmentSlot:
+        if isinstance(node, Scan):
+            return TableSlot(node.table)
+        if isinstance(node, Reference):
+            return MoveSlot(self._kept.get(node.name) or self._keep(node.name))
+        source = self._fragment(node, node.child, node.outputs)
+        if self._estimator is not None and (found := hint(node, self._nodes(node), self._estimator)):
+            self._hints.append(found)
+        if places == (COORDINATOR,):
+            return FragmentSlot(source)
+        copies = len(places) if node.kind.copies else 1
+        kind = MoveKind.GATHER if node.kind is MoveKind.BROADCAST and copies == 1 else node.kind
+        destination = None if node.destination is None else sql_of(node.destination, label)
+        rows, size = (copies * (one or 0) for one in (source.rows, source.bytes))
+        return MoveSlot(Move(_moved(source), kind, source, places, destination, node.reason, rows, size))
+
+    def _keep(self, name: str) -> Move:
+        source = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
+        reason = "several fragments read it"
+        self._kept[name] = Move(
+            _moved(source), MoveKind.MATERIALIZE, source, source.shards, None, reason, 0, 0
+        )
+        return self._kept[name]
+
+    def _fragment(self, fragment: Exchange | str, top: Node, columns: Sequence[Column]) -> Fragment:
+        pieces = tuple(
+            one for one in self._pieces(fragment, top, columns, None) if not isinstance(one, FragmentSlot)
+        )
+        nodes, estimator = self._nodes(fragment), self._estimator
+        places = tuple(
+            self._environment.group_count if one == COORDINATOR else one for one in self._places[fragment]
+        )
+        row = ", ".join(f"{typed_null(column)} AS {label(column)}" for column in columns)
+        self._count += 1
+        return Fragment(
+            f"fragment_{self._count}",
+            pieces,
+            places,
+            _routes(nodes),
+            steps(nodes) or "scan",
+            states=tuple((label(column), "{0}") for column in columns if column.sample),
+            row_type=f"SELECT {row or NO_COLUMN}",
+            rows=None if estimator is None else ceil(estimator.rows(top)),
+            bytes=None if estimator is None else ceil(estimator.bytes(top, columns)),
+        )
+
+
+def _moved(source: Fragment) -> str:
+    return source.name.replace("fragment", "move")
+
+
+def _routes(nodes: Iterator[Node] | Sequence[Node]) -> tuple[TableRoute, ...]:
+    return tuple(node.route for node in nodes if isinstance(node, Scan) and node.route is not None)

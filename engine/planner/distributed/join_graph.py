@@ -1,0 +1,59 @@
+"""A tree of inner joins as a flat list of relations and conditions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import field
+
+from ...lazy import dataclass
+from .expressions import Column, Expr, Trait, substitute
+from .operators import Extend, Filter, Join, JoinKind, Node
+
+
+@dataclass(slots=True)
+class JoinGraph:
+    """aliases: columns that were other names of columns or constants; the conditions do not use them."""
+
+    relations: list[Node] = field(default_factory=list)
+    conditions: list[Expr] = field(default_factory=list)
+    aliases: dict[Column, Expr] = field(default_factory=dict)
+
+
+def is_inner_join(node: Node) -> bool:
+    """Whether it is one that may be reordered with others."""
+    return isinstance(node, Join) and node.kind is JoinKind.INNER and not node.traits & Trait.VOLATILE
+
+
+def flatten(node: Node, is_exposed: Callable[[Node], bool] = lambda _: False) -> JoinGraph:
+    """The graph of the joins at the top of a plan. is_exposed: relations whose filters become conditions, too."""
+    graph = JoinGraph()
+
+    def visit(node: Node, *, is_guarded: bool) -> None:
+        core = _core(node)
+        if not (is_inner_join(core) or is_exposed(core)) or (is_guarded and core is not node):
+            graph.relations.append(node)
+            return
+        for below in node.inputs:
+            # A condition that can fail must not see rows that the joins of a subquery remove.
+            visit(below, is_guarded=is_guarded or (isinstance(node, Join) and bool(node.traits)))
+        if isinstance(node, Filter | Join):
+            graph.conditions += [substitute(one, graph.aliases) for one in node.conditions]
+        elif isinstance(node, Extend):
+            graph.aliases |= {column: substitute(one, graph.aliases) for column, one in node.values.items()}
+        else:
+            graph.relations.append(node)
+
+    visit(node, is_guarded=False)
+    return graph
+
+
+def _core(node: Node) -> Node:
+    """What is below filters and aliases."""
+    while not node.traits:
+        is_alias = isinstance(node, Extend) and all(
+            isinstance(value, Column) or not value.columns for value in node.values.values()
+        )
+        if not is_alias and not isinstance(node, Filter):
+            break
+        (node,) = node.inputs
+    return node

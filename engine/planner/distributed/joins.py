@@ -1,0 +1,328 @@
+"""Plans joins: in which order they are made, and which input moves where.
+
+The order only decides what moves. DuckDB orders the joins between two exchanges again by itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import combinations
+
+from ...lazy import dataclass
+from ..plan import MoveKind
+from .expressions import Column, Expr, Trait, columns_of, compare, is_key, substitute
+from .join_graph import flatten, is_inner_join
+from .operators import (
+    Aggregate,
+    Extend,
+    Filter,
+    Join,
+    JoinKey,
+    JoinKind,
+    Node,
+    Reference,
+    Scan,
+    SetOperation,
+    Unary,
+    UnsupportedError,
+    filtered,
+)
+from .placement import EXCHANGE_BYTES, Kind, Placed, Placement, Planning, Scheme
+from .pruning import in_order
+from .pushdown import transparent_columns
+
+_SELECTIVE = 0.5
+"""A join that keeps less than this share of the rows is worth making before they move."""
+_REDUCED_BYTES = 4 * EXCHANGE_BYTES
+"""Less than this cannot gain from a reduction, which costs an exchange and a temporary table."""
+_REFERENCE_PENALTY = 1 << 40
+"""Rows that every group has move only where nothing else can."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Option:
+    """A way to make a join. cost: of the exchanges that it adds."""
+
+    placed: Placed
+    cost: float
+
+
+def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Placed:
+    """A join of any kind, and the inner joins that it forms a tree with."""
+    if is_inner_join(join):
+        return _place_graph(planning, join, wanted)
+    needed = join.needs(wanted)
+    left, right = (planning.place(below, needed & below.columns) for below in join.inputs)
+    if join.traits & Trait.PINNED:
+        left, right = (
+            planning.at_coordinator(one, needed, "a join needs the session") for one in (left, right)
+        )
+    may_sink = join.kind is JoinKind.SEMI and not join.is_sunk and left.exchanges
+    if may_sink and planning.estimator.matching_share(join) < _SELECTIVE:
+        return planning.place(_sunk(replace(join, is_sunk=True)), wanted)
+    return _with_reduction(planning, join, left, right, wanted)
+
+
+def _place_graph(planning: Planning, join: Join, wanted: frozenset[Column]) -> Placed:
+    graph = flatten(join)
+    aliases = {column: value for column, value in graph.aliases.items() if column in wanted}
+    wanted |= columns_of(aliases.values())
+    needed, conditions = wanted | columns_of(graph.conditions), graph.conditions
+    members = []
+    for relation in graph.relations:
+        own = [one for one in conditions if one.columns <= relation.columns]
+        conditions = [one for one in conditions if not one.columns <= relation.columns]
+        members.append(planning.place(filtered(relation, own), needed & relation.columns))
+    joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted)
+    placement = joined.placement.with_equal((value, column) for column, value in aliases.items())
+    return Placed(Extend(joined.node, aliases), placement)
+
+
+def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[Placed, Placed, Join]]:
+    """The joins of two members that can come next: those with a condition, or else all."""
+    found = []
+    for left, right in combinations(members, 2):
+        both = left.node.columns | right.node.columns
+        own = tuple(one for one in conditions if one.columns <= both)
+        found.append((left, right, Join(JoinKind.INNER, left.node, right.node, own)))
+    return [pair for pair in found if pair[2].conditions] or found
+
+
+def _colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed | None:
+    """All members joined where they are, which needs no estimate; None if rows have to move."""
+    while len(members) > 1:
+        for left, right, join in _pairs(members, conditions):
+            if (joined := _in_place(join, left, right)) is not None:
+                members = [joined, *(one for one in members if one not in (left, right))]
+                conditions = [one for one in conditions if one not in join.conditions]
+                break
+        else:
+            return None
+    return members[0]
+
+
+def _ordered(
+    planning: Planning, members: list[Placed], conditions: Sequence[Expr], wanted: frozenset[Column]
+) -> Placed:
+    """All members joined, the cheapest pair first."""
+    ranks: dict[tuple[Placed, Placed], tuple[bool, float]] = {}
+
+    def still_needed(join: Join) -> frozenset[Column]:
+        return wanted | columns_of(one for one in conditions if one not in join.conditions)
+
+    while len(members) > 1:
+        pairs = _pairs(members, conditions)
+        for left, right, join in pairs:
+            if (left, right) not in ranks:
+                ranks[left, right] = _rank(planning, join, left, right, still_needed(join))
+        left, right, join = min(pairs, key=lambda pair: ranks[pair[:2]])
+        if planning.cost(left.exchanges) > planning.cost(right.exchanges):
+            left, right, join = right, left, join.with_inputs([right.node, left.node])
+        joined = _with_reduction(planning, join, left, right, still_needed(join))
+        members = [joined, *(one for one in members if one not in (left, right))]
+        conditions = [one for one in conditions if one not in join.conditions]
+    return members[0]
+
+
+def _rank(
+    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+) -> tuple[bool, float]:
+    """Whether a join should wait until all rows have moved; and what it moves now, or adds to later moves."""
+    estimator, cost = planning.estimator, _cheapest(planning, join, left, right, wanted).cost
+    larger = max(left, right, key=lambda one: estimator.rows(one.node))
+    share = estimator.rows(join) / estimator.rows(larger.node)
+    before = max(estimator.bytes(one, join.needs(wanted)) for one in join.inputs)
+    growth = max(0.0, estimator.bytes(join, wanted) - before)
+    replicated = [one.placement.kind is Kind.REPLICATED for one in (left, right)]
+    if not cost and replicated[0] == replicated[1] and share < 1 / _SELECTIVE:
+        return False, 0.0
+    return not cost and any(replicated) and growth > 0 and share > _SELECTIVE, cost + growth
+
+
+def _with_reduction(
+    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+) -> Placed:
+    """The cheapest join. If much of its right input moves, the keys of the left one may filter that first."""
+    plain = _cheapest(planning, join, left, right, wanted)
+    keys = [key for key in join.keys if is_key(key.left) and is_key(key.right)]
+    moves = right.exchanges or (plain.cost and join.kind is not JoinKind.INNER)
+    may_reduce = join.kind.is_left_driven and not join.is_reduction and left.can_move
+    if not (keys and moves and may_reduce) or right.logical is None:
+        return plain.placed
+    cost = plain.cost + planning.cost(right.exchanges)
+    if cost < _REDUCED_BYTES or planning.estimator.matching_share(_mirrored(join, left, right)) > _SELECTIVE:
+        return plain.placed
+    name = f"cte_{planning.columns.new('', '').number}"
+    planning.share(name, left)
+    copies = {column: planning.columns.like(column) for column in in_order(columns_of(k.left for k in keys))}
+    source = Reference(name, {copy: column for column, copy in copies.items()})
+    conditions = tuple(compare(key.right, key.op, substitute(key.left, copies)) for key in keys)
+    needed = join.needs(wanted)
+    semi = _sunk(Join(JoinKind.SEMI, right.logical, source, conditions, is_reduction=True, is_sunk=True))
+    reduced = planning.place(semi, needed & semi.columns)
+    shared = planning.read(Reference(name, {one: one for one in in_order(needed & left.node.columns)}))
+    option = _cheapest(planning, join, shared, reduced, wanted)
+    is_cheaper = option.cost + planning.cost(reduced.exchanges) + EXCHANGE_BYTES < cost
+    return option.placed if is_cheaper else plain.placed
+
+
+def _mirrored(join: Join, left: Placed, right: Placed) -> Join:
+    return Join(JoinKind.SEMI, right.node, left.node, join.conditions)
+
+
+def _sunk(semi: Join) -> Node:
+    """A semi join, moved down its left input as far as a filter on the same columns could go."""
+    node, used = semi.left, columns_of(semi.conditions) - semi.right.columns
+
+    def into(below: Node, values: dict[Column, Expr] | None = None) -> Node:
+        conditions = tuple(substitute(one, values or {}) for one in semi.conditions)
+        return _sunk(replace(semi, left=below, conditions=conditions))
+
+    if semi.traits or node.traits & Trait.VOLATILE:
+        return semi
+    match node:
+        case Extend():
+            return node.with_inputs([into(node.child, dict(node.values))])
+        case Filter() if not isinstance(node.child, Scan | Reference):
+            return node.with_inputs([into(node.child)])
+        case Join() if node.kind.is_left_driven and used <= node.left.columns:
+            return node.with_inputs([into(node.left), node.right])
+        case Join() if node.kind is JoinKind.INNER and used <= node.right.columns:
+            return node.with_inputs([node.left, into(node.right)])
+        case SetOperation() if node.is_union_all and isinstance(semi.right, Reference):
+            return node.with_inputs(
+                [into(below, dict(zip(node.outputs, own, strict=True))) for below, own in node.branches]
+            )
+        case Unary() if (columns := transparent_columns(node)) is not None and used <= columns:
+            return node.with_inputs([into(node.child)])
+    return semi
+
+
+def _cheapest(
+    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+) -> _Option:
+    if (joined := _in_place(join, left, right)) is not None:
+        return _Option(joined, 0.0)
+    options = [
+        _Option(joined, _added_cost(planning, (left, right), moved, joined))
+        for moved in _movements(planning, join, left, right, join.needs(wanted))
+        if (joined := _in_place(join, *moved)) is not None
+    ]
+    if not options:
+        raise UnsupportedError("the inputs of a join cannot be brought to one place")
+    return min(options, key=lambda option: option.cost)
+
+
+def _added_cost(
+    planning: Planning, before: Sequence[Placed], after: Sequence[Placed], joined: Placed
+) -> float:
+    cost = 0.0
+    for old, new in zip(before, after, strict=True):
+        added = [one for one in new.exchanges if one not in old.exchanges]
+        if added and old.placement.kind is Kind.REPLICATED and not old.exchanges:
+            cost += _REFERENCE_PENALTY
+        cost += planning.cost(added)
+    is_serial = not joined.placement.is_partitioned and any(one.placement.is_partitioned for one in before)
+    return cost * len(planning.groups) if is_serial else cost
+
+
+def _movements(
+    planning: Planning, join: Join, left: Placed, right: Placed, needed: frozenset[Column]
+) -> Iterator[tuple[Placed, Placed]]:
+    """The inputs of a join after each movement that may bring their matching rows together."""
+    keys = [key for key in join.keys if is_key(key.left) and is_key(key.right)]
+    flipped = [JoinKey(key.right, key.op, key.left) for key in keys]
+    sent = _distinct(planning, right, needed) if join.kind.only_tests else right
+    smaller, partitioned = (
+        "it is the smaller input of a join",
+        "the other input is partitioned by the join key",
+    )
+    if right.can_move:
+        if join.is_reduction:
+            yield left, planning.broadcast(sent, needed, "they filter rows before those move", MoveKind.KEYS)
+        else:
+            yield left, planning.broadcast(sent, needed, smaller)
+        if (found := _partners(left.placement, keys)) is not None:
+            yield left, planning.shuffle(sent, *found, needed, partitioned)
+    if left.can_move:
+        yield planning.broadcast(left, needed, smaller), right
+        if (found := _partners(right.placement, flipped)) is not None:
+            yield planning.shuffle(left, *found, needed, partitioned), right
+    if left.can_move and right.can_move:
+        if keys:
+            scheme, reason = Scheme(planning.groups), "neither input is partitioned by the join key"
+            yield (
+                planning.shuffle(left, scheme, [key.left for key in keys], needed, reason),
+                planning.shuffle(sent, scheme, [key.right for key in keys], needed, reason),
+            )
+        reason = "the join needs all rows at one place"
+        yield planning.gather(left, needed, reason), planning.gather(sent, needed, reason)
+
+
+def _distinct(planning: Planning, placed: Placed, needed: frozenset[Column]) -> Placed:
+    """The input of a join that only tests for matches, without duplicates if it has many."""
+    keys = in_order(needed & placed.node.columns)
+    if not keys or any(key.collation for key in keys) or placed.placement.kind is Kind.REPLICATED:
+        return placed
+    node = Aggregate(placed.node, keys, {}, is_partial=placed.placement.is_partitioned)
+    is_fewer = planning.estimator.rows(node) < 0.8 * planning.estimator.rows(placed.node)
+    return Placed(node, placed.placement) if is_fewer else placed
+
+
+def _partners(placement: Placement, keys: Sequence[JoinKey]) -> tuple[Scheme, list[Expr]] | None:
+    """The scheme of a join's left input, and the right input's values of its keys; None if it is not joined by them."""
+    if (scheme := placement.scheme) is None:
+        return None
+    found = [
+        next((key.right for key in keys if scheme.normal(key.left) in same), None) for same in placement.keys
+    ]
+    values = [one for one in found if one is not None]
+    return (scheme, values) if len(values) == len(found) else None
+
+
+def _in_place(join: Join, left: Placed, right: Placed) -> Placed | None:
+    """The join without an exchange; None if matching rows may be at different places."""
+    one, other = left.placement, right.placement
+    if one.is_partitioned and other.is_partitioned:
+        placement = _co_partitioned(join, one, other)
+    elif one.is_partitioned:
+        placement = one if join.kind.is_left_driven and _covers(other, one) else None
+    elif other.is_partitioned:
+        placement = other if join.kind is JoinKind.INNER and _covers(one, other) else None
+    else:
+        places = tuple(place for place in one.places if place in other.places)
+        is_replicated = one.kind is other.kind is Kind.REPLICATED and join.is_deterministic
+        kind = Kind.REPLICATED if is_replicated else Kind.SINGLE
+        placement = Placement(kind, places, is_fixed=one.is_fixed or other.is_fixed) if places else None
+    if placement is None:
+        return None
+    if join.kind is JoinKind.INNER:
+        pairs = [(key.left, key.right) for key in join.keys]
+        placement = placement.with_equal([*pairs, *(pair[::-1] for pair in pairs)])
+    return Placed(join.with_inputs([left.node, right.node]), placement)
+
+
+def _covers(copies: Placement, parts: Placement) -> bool:
+    return copies.kind is Kind.REPLICATED and set(copies.places) >= set(parts.places)
+
+
+def _co_partitioned(join: Join, left: Placement, right: Placement) -> Placement | None:
+    scheme = left.scheme
+    if scheme is None or right.scheme is None or not scheme.matches(right.scheme):
+        return None
+    pairs = [(scheme.normal(key.left), scheme.normal(key.right)) for key in join.keys if is_key(key.left)]
+    if len(left.keys) != len(right.keys) or not all(
+        any(a in ours and b in theirs for a, b in pairs)
+        for ours, theirs in zip(left.keys, right.keys, strict=True)
+    ):
+        return None
+    if not join.kind.is_left_driven:  # Unmatched rows have NULL in the keys of the other input, at any place.
+        active = tuple(sorted({*left.active, *right.active}))
+        return Placement(Kind.PARTITIONED, left.places, active)
+    if join.kind in (JoinKind.INNER, JoinKind.SEMI):
+        active = tuple(place for place in left.active if place in right.active) or left.active[:1]
+        left = replace(left, active=active)
+    if join.kind is JoinKind.INNER:
+        return replace(left, keys=tuple(map(frozenset.union, left.keys, right.keys)))
+    return left

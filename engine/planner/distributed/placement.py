@@ -1,0 +1,287 @@
+"""Where the rows of an operator are, and the exchanges that bring them elsewhere.
+
+A *place* is a replication group, or the coordinator. An exchange does not name its destinations: its rows go to the
+places at which the operators above it are evaluated in the end.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import field, replace
+from enum import Enum
+from functools import cached_property
+
+from ...catalog.colocation import colocated
+from ...catalog.model import Table
+from ...lazy import dataclass
+from ..plan import MoveKind
+from .cardinality import Estimator
+from .environment import Environment, Statistics
+from .expressions import (
+    EQUAL,
+    Column,
+    Columns,
+    Expr,
+    compare,
+    is_key,
+    separated,
+    substitute,
+    term,
+    uncast,
+)
+from .operators import Exchange, Filter, Node, Reference, UnsupportedError
+from .pruning import in_order
+
+COORDINATOR = -1
+THIS_PLACE = "\0place\0"
+"""Stands in SQL for the number of the place that evaluates it."""
+
+EXCHANGE_BYTES = 100_000
+"""The round trips of an exchange take about as long as moving this many bytes."""
+LARGE_BYTES = 1 << 20
+"""More than this is worth a shuffle, so that the groups work on it in parallel."""
+LARGE_FINAL_BYTES = 16 << 20
+"""The same where the rows would otherwise stream to the coordinator, which saves a step."""
+
+
+class Kind(Enum):
+    """How the rows are spread over the places."""
+
+    PARTITIONED = "each row is at one of the places"
+    REPLICATED = "each of the places computes all rows, and the same ones"
+    SINGLE = "any one of the places computes all rows"
+
+
+@dataclass(frozen=True, slots=True)
+class Scheme:
+    """A function from keys to places: that of a table, or else a hash."""
+
+    places: tuple[int, ...]
+    table: Table | None = None
+
+    def matches(self, other: Scheme) -> bool:
+        """Whether both put equal keys at the same place."""
+        if self.table is None or other.table is None:
+            return self.table is other.table and self.places == other.places
+        return self.table is other.table or colocated(self.table, other.table)
+
+    def normal(self, key: Expr) -> Expr:
+        """A key as it is compared with others. A table places integers by their value, a hash by their type too."""
+        return key if self.table is None else uncast(key)
+
+    def destination(self, keys: Sequence[Expr]) -> Expr:
+        """The place of the row with these keys."""
+        if self.table is None:
+            # Hashed twice: DuckDB partitions its hash tables by the first hash, whose bits must stay uniform.
+            pieces = [
+                "system.main.hash(system.main.hash(",
+                *separated(", ", keys),
+                f")) % {len(self.places)}",
+            ]
+        else:
+            strategy = self.table.strategy
+            slots = [f"TRY_CAST(\0{at}\0 AS {column.type})" for at, column in enumerate(strategy.key)]
+            # A key that the table has no shard for has no match there either, and may be anywhere.
+            texts = f"coalesce({strategy.shard_sql(slots)}, 0)".split("\0")
+            pieces = [keys[int(text)] if at % 2 else text for at, text in enumerate(texts)]
+        number = term("", "CAST(", *pieces, " AS INTEGER)")
+        if self.places == tuple(range(len(self.places))):
+            return number
+        return term("", f"system.main.list_extract({list(self.places)}::INTEGER[], ", number, " + 1)")
+
+
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """Where an operator can be evaluated without moving rows.
+
+    active: of the places of a partitioned one, those that may have rows. keys: for each key of its scheme, the
+    expressions that have its value. is_fixed: its rows cannot be moved.
+    """
+
+    kind: Kind
+    places: tuple[int, ...]
+    active: tuple[int, ...] = ()
+    scheme: Scheme | None = None
+    keys: tuple[frozenset[Expr], ...] = ()
+    is_fixed: bool = False
+
+    @property
+    def is_partitioned(self) -> bool:
+        """Whether no place has all rows."""
+        return self.kind is Kind.PARTITIONED
+
+    def keeps_together(self, expressions: Iterable[Expr]) -> bool:
+        """Whether rows with equal values of these expressions are at the same place."""
+        known = {uncast(one) for one in expressions if is_key(one)}
+        return not self.is_partitioned or (
+            bool(self.keys)
+            and all(any(uncast(key) in known or key.columns <= known for key in same) for same in self.keys)
+        )
+
+    def with_equal(self, pairs: Iterable[tuple[Expr, Expr]]) -> Placement:
+        """The same, where the second expression of each pair has the value of the first."""
+        if self.scheme is None:
+            return self
+        normal = [(self.scheme.normal(a), self.scheme.normal(b)) for a, b in pairs if is_key(a) and is_key(b)]
+        return replace(self, keys=tuple(same | {b for a, b in normal if a in same} for same in self.keys))
+
+    def renamed(self, names: Mapping[Column, Column]) -> Placement:
+        """The same for an operator that has only these columns, under other names."""
+        keys = tuple(
+            frozenset(substitute(key, names) for key in same if key.columns <= names.keys())
+            for same in self.keys
+        )
+        return replace(self, keys=keys) if all(keys) else replace(self, scheme=None, keys=())
+
+    def once(self) -> Placement:
+        """The same for an operator whose copies might differ."""
+        return replace(self, kind=Kind.SINGLE) if self.kind is Kind.REPLICATED else self
+
+
+@dataclass(frozen=True, eq=False)
+class Placed:
+    """An operator with all the exchanges below it. logical: the same without them, if it can be planned again."""
+
+    node: Node
+    placement: Placement
+    logical: Node | None = None
+
+    @cached_property
+    def exchanges(self) -> list[Exchange]:
+        """Those below it, but for those of CTEs."""
+        return [one for one in self.node.walk() if isinstance(one, Exchange)]
+
+    @property
+    def can_move(self) -> bool:
+        """Whether it can be the input of an exchange. The coordinator receives rows only after it has sent all."""
+        placement = self.placement
+        return not placement.is_fixed and not (placement.places == (COORDINATOR,) and self.exchanges)
+
+    def under(self, operator: Node) -> Placed:
+        """An operator with this as its input, at the same places."""
+        return Placed(operator.with_inputs([self.node]), self.placement)
+
+
+@dataclass(slots=True)
+class Planning:
+    """What planning one query needs.
+
+    place: plans an operator for the wanted columns. ctes: all, as they are estimated. shared: those that are planned,
+    each behind those that it reads.
+    """
+
+    environment: Environment
+    statistics: Statistics
+    columns: Columns
+    ctes: dict[str, Node]
+    place: Callable[[Node, frozenset[Column]], Placed]
+    shared: dict[str, Placed] = field(default_factory=dict)
+    estimator: Estimator = field(init=False)
+    _bounds: Estimator = field(init=False)
+
+    def __post_init__(self) -> None:
+        count = self.environment.group_count
+        self.estimator = Estimator(self.statistics, self.ctes, count)
+        self._bounds = Estimator(self.statistics, self.ctes, count, is_bound=True)
+
+    @property
+    def groups(self) -> tuple[int, ...]:
+        """The places but for the coordinator."""
+        return tuple(range(self.environment.group_count))
+
+    @property
+    def everywhere(self) -> tuple[int, ...]:
+        """All places."""
+        return (*self.groups, COORDINATOR)
+
+    def is_large(self, node: Node, wanted: Iterable[Column], *, is_final: bool) -> bool:
+        """Whether these columns of an operator are too much for one place. is_final: no join follows."""
+        most = LARGE_FINAL_BYTES if is_final else LARGE_BYTES
+        return all(one.bytes(node, wanted) > most for one in (self._bounds, self.estimator))
+
+    def cost(self, exchanges: Iterable[Exchange]) -> float:
+        """The bytes that these exchanges move, and as many as their round trips are worth."""
+        return sum(
+            EXCHANGE_BYTES
+            + self.estimator.bytes(one.child, one.outputs) * (len(self.groups) if one.kind.copies else 1)
+            for one in exchanges
+        )
+
+    def gather(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
+        """All rows at one place."""
+        node = exchange(placed, MoveKind.GATHER, wanted, reason)
+        return Placed(node, Placement(Kind.SINGLE, self.everywhere))
+
+    def broadcast(
+        self, placed: Placed, wanted: frozenset[Column], reason: str, kind: MoveKind = MoveKind.BROADCAST
+    ) -> Placed:
+        """All rows at every place that reads them."""
+        return Placed(exchange(placed, kind, wanted, reason), Placement(Kind.REPLICATED, self.everywhere))
+
+    def shuffle(
+        self, placed: Placed, scheme: Scheme, keys: Sequence[Expr], wanted: frozenset[Column], reason: str
+    ) -> Placed:
+        """Each row at the place of its keys. Rows that all these places have are filtered, not moved."""
+        destination, before = scheme.destination(keys), placed.placement
+        node: Node
+        if before.kind is Kind.REPLICATED and set(before.places) >= set(scheme.places):
+            node = at_own_place(placed.node, destination)
+        else:
+            node = exchange(placed, MoveKind.REPARTITION, wanted, reason, destination)
+        known = tuple(frozenset({scheme.normal(key)}) for key in keys)
+        return Placed(node, Placement(Kind.PARTITIONED, scheme.places, scheme.places, scheme, known))
+
+    def together(
+        self, placed: Placed, keys: Iterable[Expr], wanted: frozenset[Column], reason: str, *, is_final: bool
+    ) -> Placed:
+        """Rows with equal keys at one place: many are shuffled, few are gathered. Many never go to the coordinator."""
+        if placed.placement.keeps_together(keys):
+            return placed
+        if not self.is_large(placed.node, wanted, is_final=is_final):
+            return self.broadcast(placed, wanted, reason)
+        if usable := [key for key in keys if is_key(key) and not key.traits]:
+            return self.shuffle(placed, Scheme(placed.placement.places), usable, wanted, reason)
+        return Placed(self.gather(placed, wanted, reason).node, Placement(Kind.SINGLE, self.groups))
+
+    def at_coordinator(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
+        """All rows at the coordinator."""
+        if COORDINATOR not in placed.placement.places:
+            placed = self.gather(placed, wanted, reason)
+        return Placed(placed.node, replace(placed.placement, kind=Kind.SINGLE, places=(COORDINATOR,)))
+
+    def share(self, name: str, placed: Placed) -> None:
+        """Make an operator a CTE, which is computed once for all its readers."""
+        placement = placed.placement
+        if not placement.is_partitioned:
+            groups = tuple(place for place in placement.places if place != COORDINATOR)
+            places = (groups if placement.kind is Kind.REPLICATED else groups[:1]) or (COORDINATOR,)
+            # The coordinator computes a CTE again for each exchange that reads it.
+            is_fixed = not groups and not all(_is_repeatable(one) for one in placed.node.walk())
+            placement = replace(placement, places=places, is_fixed=placement.is_fixed or is_fixed)
+        self.ctes.setdefault(name, placed.node)
+        self.shared[name] = Placed(placed.node, placement)
+
+    def read(self, reference: Reference) -> Placed:
+        """A reference to a CTE that is shared."""
+        names = {own: column for column, own in reference.outputs.items()}
+        return Placed(reference, self.shared[reference.name].placement.renamed(names))
+
+
+def at_own_place(node: Node, destination: Expr) -> Node:
+    """Of rows that all places have, those that belong to the place that evaluates this."""
+    return Filter(node, (compare(destination, EQUAL, term("literal", THIS_PLACE)),))
+
+
+def _is_repeatable(node: Node) -> bool:
+    return not isinstance(node, Exchange | Reference) and node.is_deterministic
+
+
+def exchange(
+    placed: Placed, kind: MoveKind, wanted: frozenset[Column], reason: str, destination: Expr | None = None
+) -> Exchange:
+    """An exchange of the wanted columns. Raises UnsupportedError if the rows cannot move."""
+    if not placed.can_move:
+        raise UnsupportedError("the query needs rows at a group that only the coordinator can compute")
+    placement = placed.placement
+    sources = placement.active if placement.is_partitioned else placement.places[:1]
+    return Exchange(placed.node, kind, sources, reason, in_order(wanted & placed.node.columns), destination)

@@ -1,0 +1,39 @@
+"""From DuckDB's bound plan of a query to fragments for the groups and a merge for the coordinator."""
+
+from __future__ import annotations
+
+from ..plan import Plan
+from .decorrelation import decorrelate
+from .distribution import Distribution
+from .environment import Environment, Statistics
+from .expressions import Columns
+from .fragments import cut
+from .operators import UnsupportedError
+from .pruning import prune
+from .pushdown import push_filters
+from .reader import read_query
+
+
+def plan_bound(
+    exported: str,
+    environment: Environment,
+    statistics: Statistics,
+    catalog_version: int,
+    *,
+    with_estimates: bool = False,
+) -> Plan:
+    """Plan what `EXPLAIN (SQL)` has exported without its optimizer. Raises UnsupportedError.
+
+    with_estimates: whether every fragment gets one. Otherwise only what a decision needs is estimated.
+    """
+    columns = Columns()
+    try:
+        query = push_filters(read_query(exported, environment, columns))
+        if query.ctes:
+            query = push_filters(decorrelate(query))
+        distribution = Distribution(prune(query), environment, statistics, columns)
+        distributed = prune(distribution.distributed())
+        estimator = distribution.planning.estimator if with_estimates else None
+        return cut(distributed, environment, catalog_version, estimator)
+    except RecursionError:
+        raise UnsupportedError("the query nests too deep") from None

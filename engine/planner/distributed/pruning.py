@@ -1,0 +1,91 @@
+"""Removes what no result depends on: columns, computed values, CTEs and orders."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from ..mergeable import ORDERLESS
+from .expressions import Column
+from .operators import (
+    Aggregate,
+    Exchange,
+    Extend,
+    Join,
+    JoinKind,
+    Node,
+    Query,
+    Reference,
+    Scan,
+    SetOperation,
+    Sort,
+    Window,
+)
+
+
+def prune(query: Query) -> Query:
+    """The query with only what it needs."""
+    wanted: dict[str, frozenset[Column]] = {}
+    root = _pruned(query.root, frozenset(query.outputs), wanted, is_ordered=True)
+    ctes: dict[str, Node] = {}
+    for name in reversed(list(query.ctes)):
+        if name in wanted:
+            ctes[name] = _pruned(query.ctes[name], wanted[name], wanted, is_ordered=True)
+    return replace(query, root=root, ctes=dict(reversed(ctes.items())))
+
+
+def in_order(columns: Iterable[Column]) -> tuple[Column, ...]:
+    """The columns in the order in which they were made."""
+    return tuple(sorted(columns, key=hash))
+
+
+def _pruned(
+    node: Node, wanted: frozenset[Column], of_ctes: dict[str, frozenset[Column]], *, is_ordered: bool
+) -> Node:
+    """of_ctes: collects the columns that are read of each CTE. is_ordered: whether the order of the rows matters."""
+    node = _narrowed(node, wanted)
+    is_idle = (
+        (isinstance(node, Sort) and not is_ordered)
+        or (isinstance(node, Window) and not node.values)
+        or (isinstance(node, Join) and node.mark is not None and node.mark not in wanted)
+    )
+    if is_idle:
+        return _pruned(node.inputs[0], wanted, of_ctes, is_ordered=is_ordered)
+    if isinstance(node, Reference):
+        of_ctes[node.name] = of_ctes.get(node.name, frozenset()).union(node.outputs.values())
+    needed, keeps_order = node.needs(wanted), _depends_on_order(node, is_ordered=is_ordered)
+    return node.mapped(lambda below: _pruned(below, needed & below.columns, of_ctes, is_ordered=keeps_order))
+
+
+def _narrowed(node: Node, wanted: frozenset[Column]) -> Node:
+    """The operator without the outputs that are not wanted."""
+    match node:
+        case Scan():
+            return replace(node, names={one: name for one, name in node.names.items() if one in wanted})
+        case Reference():
+            return replace(node, outputs={one: own for one, own in node.outputs.items() if one in wanted})
+        case Extend() | Window():
+            return replace(node, values={one: value for one, value in node.values.items() if one in wanted})
+        case Aggregate():
+            return replace(node, calls={one: call for one, call in node.calls.items() if one in wanted})
+        case Exchange():
+            return replace(node, outputs=in_order(node.needs(wanted)))
+        case SetOperation() if node.is_union_all:
+            kept = [at for at, column in enumerate(node.outputs) if column in wanted]
+            branches = tuple((below, tuple(own[at] for at in kept)) for below, own in node.branches)
+            return replace(node, outputs=tuple(node.outputs[at] for at in kept), branches=branches)
+    return node
+
+
+def _depends_on_order(node: Node, *, is_ordered: bool) -> bool:
+    """Whether the order of an operator's input matters."""
+    match node:
+        case Join():
+            return node.kind is JoinKind.POSITIONAL
+        case Sort():
+            return False
+        case Aggregate():
+            return not all(call.name in ORDERLESS | {"sum", "avg"} for call in node.calls.values())
+        case Extend() | Exchange() | SetOperation():
+            return is_ordered
+    return True

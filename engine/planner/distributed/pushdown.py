@@ -1,0 +1,274 @@
+"""Moves every filter as close to the tables as it can go, so that rejected rows never move.
+
+It also adds the conditions that others imply, and simplifies joins whose results are filtered: a mark join becomes a
+semi or anti join, an outer join an inner one.
+Promises: volatile conditions stay where they are, and those that can fail do not enter a subquery.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from .expressions import (
+    BOOLEAN,
+    COMPARISONS,
+    NOT_DISTINCT,
+    TRUE,
+    Column,
+    Expr,
+    Trait,
+    arguments_of,
+    connect,
+    op_of,
+    operands,
+    rejects_nulls,
+    substitute,
+    term,
+    uncast,
+)
+from .operators import (
+    Aggregate,
+    Distinct,
+    Extend,
+    Filter,
+    Join,
+    JoinKind,
+    Lateral,
+    Limit,
+    Node,
+    Query,
+    Reference,
+    Scan,
+    SetOperation,
+    Sort,
+    Unary,
+    Unnest,
+    Window,
+    filtered,
+)
+from .reader import DOMAIN
+
+_FALSE = term("literal", "FALSE", sql_type=BOOLEAN)
+_MOST_DISJUNCTS = 64
+"""Nothing is derived from a longer OR: evaluating it twice would cost more than it saves."""
+
+
+def push_filters(query: Query) -> Query:
+    """The query with its filters pushed down. A CTE keeps the rows that any of its readers wants."""
+    pushdown = _Pushdown()
+    root = pushdown.push(query.root, ())
+    ctes: dict[str, Node] = {}
+    for name in reversed(list(query.ctes)):
+        if uses := pushdown.uses.get(name):
+            wanted = [connect("OR", (connect("AND", one) for one in uses))] if all(uses) else []
+            ctes[name] = pushdown.push(query.ctes[name], _factored(wanted))
+    return replace(query, root=root, ctes=dict(reversed(ctes.items())))
+
+
+def transparent_columns(node: Unary) -> frozenset[Column] | None:
+    """The columns by which the input of an operator may be filtered in the place of its output; None for no such."""
+    match node:
+        case Aggregate():
+            keys: Sequence[Expr] = node.common_keys
+        case Window():
+            keys = node.partition
+        case Distinct():
+            keys = node.keys
+        case Sort() | Unnest() | Lateral():
+            return node.child.columns
+        case _:
+            return None
+    return frozenset(key for key in keys if isinstance(key, Column) and not key.collation) or None
+
+
+class _Pushdown:
+    def __init__(self) -> None:
+        self.uses: dict[str, list[list[Expr]]] = {}
+        """The conditions at each reference to a CTE, over the CTE's columns."""
+
+    def push(self, node: Node, conditions: Sequence[Expr]) -> Node:
+        """The node under these conditions, none of which is volatile."""
+        match node:
+            case Filter():
+                own = _factored(node.conditions)
+                movable = [one for one in own if not one.traits & Trait.VOLATILE]
+                return filtered(self.push(node.child, [*movable, *conditions]), _without(own, movable))
+            case Extend():
+                inlined = {one: substitute(one, node.values) for one in conditions}
+                below = self.push(node.child, [one for one in inlined.values() if not one.traits])
+                return filtered(node.with_inputs([below]), (one for one in inlined if inlined[one].traits))
+            case Limit(child=Extend() as extend) if not extend.traits and _is_sorted(extend):
+                return self.push(extend.with_inputs([node.with_inputs([extend.child])]), conditions)
+            case Join():
+                return self._join(node, list(conditions))
+            case SetOperation() if node.is_union_all:
+                inputs = [
+                    self.push(below, _renamed(conditions, node.outputs, own)) for below, own in node.branches
+                ]
+                return node.with_inputs(inputs)
+            case Reference():
+                safe = [substitute(one, node.outputs) for one in conditions if not one.traits]
+                self.uses.setdefault(node.name, []).append(safe)
+            case Unary() if (columns := transparent_columns(node)) is not None:
+                down, up = _split(conditions, columns)
+                return filtered(node.with_inputs([self.push(node.child, down)]), up)
+        return filtered(node.mapped(lambda below: self.push(below, ())), conditions)
+
+    def _join(self, join: Join, above: list[Expr]) -> Node:
+        if join.mark is not None and (simpler := _without_mark(join, join.mark, above)) is not None:
+            return self.push(*simpler)
+        join = _narrowed(join, above)
+        own = _factored(join.conditions)
+        left, right = join.left.columns, join.right.columns
+        to_left: list[Expr] = []
+        to_right: list[Expr] = []
+        if join.traits & Trait.VOLATILE or not join.kind.is_left_driven:
+            pass
+        elif join.kind is JoinKind.INNER:
+            own, above = _with_transitive([*own, *above]), []
+            to_left, own = _split(own, left)
+            to_right, own = _split(own, right)
+        else:
+            to_left, above = _split(above, left)
+            if join.kind in (JoinKind.LEFT, JoinKind.SEMI, JoinKind.ANTI, JoinKind.SINGLE):
+                to_right, own = _split(own, right)
+            equalities = [one for one in own if any(_is_of(one, key.left, key.right) for key in join.keys)]
+            to_right += [
+                one
+                for one in _with_transitive([*equalities, *to_left])
+                if one.columns and one.columns <= right
+            ]
+        inputs = self.push(join.left, to_left), self.push(join.right, to_right)
+        return filtered(replace(join, left=inputs[0], right=inputs[1], conditions=tuple(own)), above)
+
+
+def _is_of(condition: Expr, *sides: Expr) -> bool:
+    return set(arguments_of(condition)) == set(sides)
+
+
+def _is_sorted(node: Node) -> bool:
+    return _is_sorted(node.child) if isinstance(node, Extend) else isinstance(node, Sort)
+
+
+def _without(conditions: Iterable[Expr], others: Sequence[Expr]) -> list[Expr]:
+    return [one for one in conditions if one not in others]
+
+
+def _renamed(conditions: Sequence[Expr], old: Sequence[Column], new: Sequence[Column]) -> list[Expr]:
+    values = dict(zip(old, new, strict=True))
+    return [substitute(one, values) for one in conditions]
+
+
+def _factored(conditions: Iterable[Expr]) -> list[Expr]:
+    """The conjuncts, with what all operands of an OR have in common as conjuncts of their own."""
+    found: list[Expr] = []
+    for condition in (part for one in conditions for part in operands("AND", one)):
+        if op_of(condition) != "OR" or condition.traits:
+            found.append(condition)
+            continue
+        first, *others = cases = [operands("AND", one) for one in arguments_of(condition)]
+        common = [one for one in first if all(one in other for other in others)]
+        rests = [_without(case, common) for case in cases]
+        found += common
+        if all(rests):
+            found.append(connect("OR", (connect("AND", rest) for rest in rests)))
+    return list(dict.fromkeys(found))
+
+
+def _split(conditions: Sequence[Expr], columns: frozenset[Column]) -> tuple[list[Expr], list[Expr]]:
+    """The conditions on these columns alone, with those that the others imply; and the others."""
+    down = [one for one in conditions if one.columns <= columns]
+    up = [one for one in conditions if not one.columns <= columns]
+    for condition in up:
+        if op_of(condition) == "OR" and len(cases := arguments_of(condition)) <= _MOST_DISJUNCTS:
+            parts = [
+                _split([one for one in operands("AND", case) if not one.traits], columns)[0] for case in cases
+            ]
+            if all(parts):
+                down += _factored([connect("OR", (connect("AND", part) for part in parts))])
+    return down, up
+
+
+def _with_transitive(conditions: Sequence[Expr]) -> list[Expr]:
+    """The conditions, and each comparison of a column with constants for the columns that are equal to it."""
+    equal: dict[Expr, list[Expr]] = {}
+    for condition in conditions:
+        if op_of(condition) in ("=", NOT_DISTINCT):
+            one, other = arguments_of(condition)
+            if all(isinstance(uncast(side), Column) and not side.collation for side in (one, other)):
+                equal.setdefault(uncast(one), []).append(other)
+                equal.setdefault(uncast(other), []).append(one)
+    found = list(dict.fromkeys(conditions))
+    seen = {_restriction(one) for one in found}
+    for condition in found:  # It grows.
+        if isinstance(condition, Column) or (known := _restriction(condition)) is None:
+            continue
+        subject, op, constants = known
+        for other in equal.get(subject, ()):
+            if (uncast(other), op, constants) not in seen:
+                seen.add((uncast(other), op, constants))
+                found.append(term(op, "(", uncast(other), *condition.pieces[2:], sql_type=BOOLEAN))
+    return found
+
+
+def _restriction(condition: Expr) -> tuple[Expr, str, tuple[Expr, ...]] | None:
+    """The column, operator and constants of a comparison with constants."""
+    op = op_of(condition)
+    if op not in COMPARISONS | {"IN", "BETWEEN"} or condition.traits:
+        return None
+    subject, *constants = arguments_of(condition)
+    is_plain = isinstance(uncast(subject), Column) and not any(one.columns for one in constants)
+    return (uncast(subject), op, tuple(constants)) if is_plain else None
+
+
+def _without_mark(join: Join, mark: Column, above: Sequence[Expr]) -> tuple[Node, list[Expr]] | None:
+    """A semi or anti join in the place of a mark join, and the conditions that are left."""
+    never_null = all(op_of(one) == NOT_DISTINCT for one in join.conditions)
+    for condition in above:
+        is_negated = op_of(condition) == "NOT" and arguments_of(condition) == [mark]
+        if condition is mark or (is_negated and never_null):
+            kind, value = (JoinKind.ANTI, _FALSE) if is_negated else (JoinKind.SEMI, TRUE)
+            return Extend(replace(join, kind=kind, mark=None), {mark: value}), _without(above, [condition])
+    return None
+
+
+def _narrowed(join: Join, above: Sequence[Expr]) -> Join:
+    """The join as the simplest kind that gives the same rows under these conditions."""
+
+    def is_required(side: Node) -> bool:
+        return any(rejects_nulls(one, side.columns) for one in above)
+
+    if join.kind is JoinKind.SINGLE and _has_one_match(join):
+        join = replace(join, kind=JoinKind.LEFT)
+    if join.kind is JoinKind.FULL and is_required(join.right):
+        join = replace(join, kind=JoinKind.LEFT, left=join.right, right=join.left)
+    elif join.kind is JoinKind.FULL and is_required(join.left):
+        join = replace(join, kind=JoinKind.LEFT)
+    return (
+        replace(join, kind=JoinKind.INNER) if join.kind is JoinKind.LEFT and is_required(join.right) else join
+    )
+
+
+def _has_one_match(join: Join) -> bool:
+    """Whether a row of the left input matches one row at most."""
+    return _is_unique(join.right, {uncast(key.right) for key in join.keys})
+
+
+def _is_unique(node: Node, keys: set[Expr]) -> bool:
+    """Whether no two rows have the same values of these expressions."""
+    match node:
+        case Filter() | Sort():
+            return _is_unique(node.child, keys)
+        case Extend():
+            return _is_unique(node.child, {uncast(substitute(key, node.values)) for key in keys})
+        case Aggregate():
+            return not node.sets and keys >= set(node.keys)
+        case Reference():
+            return node.name.startswith(DOMAIN) and keys >= node.columns
+        case Scan():
+            named = {name for column, name in node.names.items() if column in keys}
+            return bool(node.table.primary_key) and named >= set(node.table.primary_key)
+        case Join() if node.kind.is_left_driven:
+            return _is_unique(node.left, keys) and (node.kind.only_tests or _has_one_match(node))
+    return False

@@ -1,0 +1,78 @@
+"""The tokens of the SQL that DuckDB exports, with access by bracket level."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+
+from ...sql.lexer import read_lexemes
+from .operators import UnsupportedError
+
+Span = tuple[int, int]
+"""The index of the first token, and that behind the last."""
+
+_NO_BLANK_BEFORE = frozenset(",.)]([")
+_NO_BLANK_AFTER = frozenset(".([")
+
+
+class Tokens:
+    """Those of one text. Behind the last are empty ones, so that looking ahead needs no check."""
+
+    def __init__(self, text: str) -> None:
+        self.texts = [lexeme.text for lexeme in read_lexemes(text)]
+        self.count = len(self.texts)
+        self.texts += [""] * 8
+        self._closing: dict[int, int] = {}
+        opened: list[int] = []
+        for at, token in enumerate(self.texts):
+            if token in ("(", "[", "{", "CASE"):
+                opened.append(at)
+            elif token in (")", "]", "}", "END"):
+                if not opened:
+                    raise self.unexpected(at)
+                self._closing[opened.pop()] = at
+        if opened:
+            raise self.unexpected(opened[-1])
+
+    def __getitem__(self, at: int) -> str:
+        return self.texts[at]
+
+    def behind(self, at: int) -> int:
+        """The index behind a token, or behind the bracket that it opens."""
+        return self._closing.get(at, at) + 1
+
+    def inside(self, at: int) -> Span:
+        """What the bracket at this index encloses."""
+        if at not in self._closing:
+            raise self.unexpected(at)
+        return at + 1, self._closing[at]
+
+    def find(self, span: Span, wanted: Container[str]) -> Iterator[int]:
+        """The indexes of these tokens outside of brackets."""
+        at, end = span
+        while at < end:
+            if self.texts[at] in wanted:
+                yield at
+            at = self._closing.get(at, at) + 1
+
+    def split(self, span: Span) -> list[Span]:
+        """The items of a list with commas."""
+        commas = list(self.find(span, (",",)))
+        starts = [span[0], *(at + 1 for at in commas)]
+        return list(zip(starts, [*commas, span[1]], strict=True)) if span[0] < span[1] else []
+
+    def text(self, span: Span) -> str:
+        """The SQL of a span."""
+        parts, last = [], "("
+        for token in self.texts[span[0] : span[1]]:
+            parts.append(token if token in _NO_BLANK_BEFORE or last in _NO_BLANK_AFTER else f" {token}")
+            last = token
+        return "".join(parts)
+
+    def unexpected(self, at: int) -> UnsupportedError:
+        """The error for a construct that is not known."""
+        return UnsupportedError(f"DuckDB's plan has a construct that is not distributed: {self.texts[at]}")
+
+
+def unquoted(token: str) -> str:
+    """The name that an identifier stands for."""
+    return token[1:-1].replace('""', '"') if token.startswith('"') else token

@@ -1,0 +1,220 @@
+"""Writes the operators between two exchanges as one SQL query.
+
+Joins stay in one FROM clause wherever they can, since DuckDB does not reorder them across subqueries.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import field
+from enum import IntEnum
+
+from ...lazy import dataclass
+from ...types import quote_identifier
+from .expressions import Column, Expr, label, sql_of
+from .operators import (
+    Aggregate,
+    Clause,
+    Computing,
+    Distinct,
+    Exchange,
+    Extend,
+    Filter,
+    Join,
+    JoinKind,
+    Lateral,
+    Limit,
+    Node,
+    Reference,
+    Scan,
+    SetOperation,
+    Sort,
+    Source,
+    Unary,
+)
+from .pruning import in_order
+
+NO_COLUMN = "TRUE AS present"
+"""The select list of a query whose rows are only counted."""
+
+
+class _Stage(IntEnum):
+    """The last clause that a SELECT has, in the order of evaluation."""
+
+    FILTERED = 0
+    GROUPED = 1
+    COMPUTED = 2
+    SORTED = 3
+    COMPLETE = 4
+
+
+@dataclass(slots=True)
+class _Select:
+    """A SELECT without its select list. values: the SQL of each column."""
+
+    source: str
+    values: dict[Column, str]
+    is_join: bool = False
+    conditions: list[str] = field(default_factory=list)
+    stage: _Stage = _Stage.FILTERED
+    head: str = ""
+    tail: str = ""
+
+    def sql(self, expressions: Iterable[Expr]) -> list[str]:
+        return [sql_of(one, self.values.__getitem__) for one in expressions]
+
+    def listed(self, expressions: Iterable[Expr]) -> str:
+        return ", ".join(self.sql(expressions))
+
+    def text(self, columns: Sequence[Column], names: Iterable[str]) -> str:
+        items = ", ".join(f"{self.values[one]} AS {name}" for one, name in zip(columns, names, strict=True))
+        where = f" WHERE {' AND '.join(self.conditions)}" if self.conditions else ""
+        return f"SELECT {self.head}{items or NO_COLUMN} FROM {self.source}{where}{self.tail}"
+
+
+class Writer:
+    """Writes the queries of one fragment. name_of: what a table, an exchange or a CTE is called in them."""
+
+    def __init__(self, name_of: Callable[[Scan | Exchange | Reference], str]) -> None:
+        self._name_of = name_of
+        self._aliases = 0
+
+    def query(self, node: Node, columns: Sequence[Column], names: Iterable[str] | None = None) -> str:
+        """The query of these columns of an operator, under their labels unless it is given names."""
+        select = self._select(node, frozenset(columns))
+        return select.text(columns, map(label, columns) if names is None else names)
+
+    def _alias(self, stem: str = "s") -> str:
+        self._aliases += 1
+        return f"{stem}{self._aliases}"
+
+    def _relation(self, text: str, names: Mapping[Column, str], stem: str = "s") -> _Select:
+        alias = self._alias(stem)
+        return _Select(f"{text} AS {alias}", {column: f"{alias}.{name}" for column, name in names.items()})
+
+    def _positional(self, text: str, columns: Sequence[Column]) -> _Select:
+        select = self._relation(text, {column: label(column) for column in columns})
+        select.source += f"({', '.join(map(label, columns))})" if columns else ""
+        return select
+
+    def _nested(self, select: _Select, wanted: Iterable[Column]) -> _Select:
+        columns = in_order(one for one in wanted if one in select.values)
+        return self._relation(
+            f"({select.text(columns, map(label, columns))})", {one: label(one) for one in columns}
+        )
+
+    def _input(self, node: Node, wanted: frozenset[Column], latest: _Stage) -> _Select:
+        """An input to which a clause behind this stage can be added."""
+        select = self._select(node, wanted & node.columns)
+        return select if select.stage <= latest else self._nested(select, wanted)
+
+    def _select(self, node: Node, wanted: frozenset[Column]) -> _Select:
+        match node:
+            case Scan():
+                names = {column: quote_identifier(name) for column, name in node.names.items()}
+                return self._relation(self._name_of(node), names, "t")
+            case Source():
+                return self._positional(sql_of(node.relation, str), node.outputs)
+            case Exchange():
+                return self._moved(node, {column: column for column in node.outputs})
+            case Reference():
+                return self._moved(node, node.outputs)
+            case Join():
+                return self._join(node, node.needs(wanted))
+            case SetOperation():
+                return self._set_operation(node)
+            case Unary():
+                return self._unary(node, node.needs(wanted))
+        raise AssertionError(node)
+
+    def _moved(self, node: Exchange | Reference, sources: Mapping[Column, Column]) -> _Select:
+        """Rows lose their collations when they move."""
+        names = {
+            column: label(source) + (f" COLLATE {column.collation}" if column.collation else "")
+            for column, source in sources.items()
+        }
+        select = self._relation(self._name_of(node), names)
+        return self._nested(select, sources) if any(column.collation for column in sources) else select
+
+    def _unary(self, node: Unary, needed: frozenset[Column]) -> _Select:
+        select = self._input(node.child, needed, _latest_input(node))
+        match node:
+            case Filter():
+                if node.traits and (select.conditions or select.is_join):
+                    select = self._nested(select, needed)
+                select.conditions += select.sql(node.conditions)
+                if node.traits:  # It must not be evaluated with the joins above it.
+                    select.stage = _Stage.COMPLETE
+            case Computing():
+                select.values |= zip(node.values, select.sql(node.values.values()), strict=True)
+                if not _only_renames(node):
+                    select.stage = _Stage.COMPUTED
+            case Lateral():
+                rows = self._positional(select.listed([node.call]), node.outputs)
+                select.source, select.is_join = f"{select.source} CROSS JOIN {rows.source}", True
+                select.values |= rows.values
+                select.stage = _Stage.COMPUTED
+            case Aggregate():
+                self._group(select, node, needed)
+            case Distinct():
+                select.head, select.stage = f"DISTINCT ON ({select.listed(node.keys)}) ", _Stage.COMPLETE
+                select.tail = f" ORDER BY {select.listed(node.order)}" if node.order else ""
+            case Sort():
+                select.tail += f" ORDER BY {select.listed(node.order)}"
+                select.stage = _Stage.SORTED
+            case Limit():
+                select.tail += f" LIMIT {node.count}" + (f" OFFSET {node.offset}" if node.offset else "")
+                select.stage = _Stage.COMPLETE
+            case Clause():
+                select = self._nested(select, needed)
+                select.tail, select.stage = f" {node.text}", _Stage.COMPLETE
+        return select
+
+    @staticmethod
+    def _group(select: _Select, node: Aggregate, needed: frozenset[Column]) -> None:
+        if node.sets:
+            select.tail = (
+                f" GROUP BY GROUPING SETS ({', '.join(f'({select.listed(one)})' for one in node.sets)})"
+            )
+        elif node.keys or needed.isdisjoint(node.calls):
+            select.tail = f" GROUP BY {select.listed(node.keys) or '()'}"
+        calls = zip(node.calls, select.sql(call.expression for call in node.calls.values()), strict=True)
+        select.values = {key: select.values[key] for key in node.keys} | dict(calls)
+        select.stage = _Stage.GROUPED
+
+    def _join(self, join: Join, needed: frozenset[Column]) -> _Select:
+        left, right = (self._input(one, needed, _Stage.FILTERED) for one in join.inputs)
+        if left.conditions and (not join.kind.is_left_driven or join.traits):
+            left = self._nested(left, needed)
+        if right.conditions and (join.kind is not JoinKind.INNER or join.traits):
+            right = self._nested(right, needed)
+        select = _Select("", left.values | right.values, True, left.conditions + right.conditions)
+        words, on = str(join.kind), f" ON {' AND '.join(select.sql(join.conditions)) or 'TRUE'}"
+        if not join.conditions and join.kind in (JoinKind.INNER, JoinKind.POSITIONAL):
+            words, on = words.replace("INNER", "CROSS"), ""
+        select.source = f"{left.source} {words} {f'({right.source})' if right.is_join else right.source}{on}"
+        if join.mark is not None:
+            select.values[join.mark], select.stage = "__mark_join_marker", _Stage.COMPLETE
+        return select
+
+    def _set_operation(self, node: SetOperation) -> _Select:
+        names = [label(column) for column in node.outputs]
+        text = f" {node.operation} ".join(
+            f"({self.query(below, own, names)})" for below, own in node.branches
+        )
+        if node.recursion:
+            text = f"{node.recursion} ({text}) FROM {node.name}"
+        return self._positional(f"({text})", node.outputs)
+
+
+def _only_renames(node: Computing) -> bool:
+    return isinstance(node, Extend) and all(isinstance(value, Column) for value in node.values.values())
+
+
+def _latest_input(node: Unary) -> _Stage:
+    """The last stage of its input that an operator can share a SELECT with."""
+    if isinstance(node, Clause) or (isinstance(node, Computing) and _only_renames(node)):
+        return _Stage.COMPLETE
+    if isinstance(node, Limit):
+        return _Stage.SORTED
+    return _Stage.GROUPED if isinstance(node, Extend | Sort) else _Stage.FILTERED
