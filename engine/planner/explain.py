@@ -41,6 +41,10 @@ def explain(
     """
     lines = [TIERS[plan.tier], f"  reason: {plan.reason}", *_total_lines(costs)]
     lines += [f"  learned: {one}" for one in _learned(plan)]
+    if plan.is_bound:
+        actual = "" if costs is None else f", actually {_count(_actual_bytes(costs), 'byte')}"
+        lines.append(f"  moved: about {_count(plan.estimated_bytes, 'byte')}{actual}")
+    lines += [f"  hint: {one}" for one in plan.hints]
     if nodes is not None:
         lines.append(f"  nodes: {_nodes_of(plan, node_of)} ({nodes})")
     if plan.tier is Tier.ROUTE:
@@ -79,6 +83,12 @@ def values_of(
     values: Values = {"tier": str(plan.tier), "reason": plan.reason, **_total_values(costs)}
     if learned := _learned(plan):
         values["learned"] = learned
+    if plan.is_bound:
+        values["estimated_bytes"] = plan.estimated_bytes
+        if costs is not None:
+            values["bytes"] = _actual_bytes(costs)
+    if plan.hints:
+        values["hints"] = list(plan.hints)
     if nodes is not None:
         values["nodes"] = nodes
     if plan.tier is Tier.ROUTE:
@@ -125,6 +135,10 @@ def _nodes_of(plan: Plan, node_of: NodeOf) -> str:
     )
 
 
+def _actual_bytes(costs: Costs) -> int:
+    return sum(cost.bytes or 0 for shards in costs.fragments.values() for cost in shards.values())
+
+
 def _learned(plan: Plan) -> list[str]:
     """The estimates that earlier runs have corrected."""
     return list(dict.fromkeys(line for one in plan.estimates() for line in one.lessons()))
@@ -152,6 +166,8 @@ def _fragment_lines(
     inner = f"{indent}{stem}  "
     lines += _block("sql", fragment.sql(lambda table: table.name), inner)
     lines += _table_lines(fragment.routes, inner)
+    if fragment.rows is not None and fragment.bytes is not None:
+        lines.append(f"{inner}estimated: {_count(fragment.rows, 'row')}, {_count(fragment.bytes, 'byte')}")
     lines += _shard_lines(fragment, inner, node_of, costs)
     moves = fragment.moves()
     for number, move in enumerate(moves, start=1):
@@ -194,6 +210,8 @@ def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None) -
         "sql": fragment.sql(lambda table: table.name),
         "tables": [_route_values(route) for route in fragment.routes],
     }
+    if fragment.rows is not None:
+        values |= {"estimated_rows": fragment.rows, "estimated_bytes": fragment.bytes}
     counted = {} if costs is None else costs.fragments.get(fragment.name, {})
     values["shards"] = [
         {

@@ -236,6 +236,11 @@ class Plan:
         """About how many go from shard to shard."""
         return sum(move.bytes for move in self.moves())
 
+    @property
+    def estimated_bytes(self) -> int:
+        """The same, with those that go to the gateway."""
+        return self.moved_bytes + sum(fragment.bytes or 0 for fragment in self.fragments())
+
     def fragments(self) -> tuple[Fragment, ...]:
         """The fragments in the order in which the merge SQL names them, each once."""
         found = {

@@ -37,7 +37,7 @@ from ...changing.unsteady import unsteady_call
 from ...context import Context
 from ...forwarding.carried_collations import collations_of, with_collations
 from ..connections.sessions import GroupSessions, groups_of
-from ..names.naming import called_macro, find, read_in
+from ..names.naming import called_macro, find, read_by_change
 from .feeding import carried_answer
 
 MARK = "duckraft answer "
@@ -194,9 +194,9 @@ def change_here(context: Context, sql: str, parameters: Parameters) -> Result:
     """Run a change that reads tables over groups, and whose target is none. Raises errors.Error."""
     numbered = number_parameters(sql)
     text, asked = taken_out(numbered)
-    if not stand_alone(context, asked, parameters) or read_in(context, text, is_change=True):
+    if not stand_alone(context, asked, parameters) or read_by_change(context, text):
         text, asked = tables_taken_out(context, numbered, with_others=False)
-    if read_in(context, text, is_change=True):
+    if read_by_change(context, text):
         raise NotSupportedError(
             "this change cannot read tables over groups", hint="Put their rows into a temporary table first."
         )

@@ -18,7 +18,7 @@ from ....sql.fingerprint import lately, number_parameters
 from ....sql.lexer import significant
 from ....sql.locking import LockTable, parse_lock, without_row_locks
 from ....sql.names import folded, name_at, object_name
-from ....sql.references import Sort, references
+from ....sql.references import Reference, Sort, references
 from ....sql.several import dropped_names, truncated_names
 from ....sql.statement import Statement
 from ....sql.target import name_of_target
@@ -40,7 +40,7 @@ EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
 
 class _KnownReads(dict[Hashable, Sequence[GroupedTable]]):
-    """What `read_in` has found in a database, by the shape of the text and all else that it depends on."""
+    """What `read_by_change` has found in a database, by the shape of the text and all else that it depends on."""
 
     def __init__(self, _gateway: Gateway) -> None:
         super().__init__()
@@ -60,7 +60,7 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
     ):
         return _with_index(context, object_name(statement.text, "INDEX"))
     words = {lexeme.identifier.lower() for lexeme in significant(statement.text)}
-    if words.isdisjoint(name for _, name in grouped):
+    if words.isdisjoint(name for _, name in grouped) and not _has_own_definitions(context):
         return []
     match statement.kind:
         case StatementKind.TRUNCATE | StatementKind.DROP:
@@ -81,7 +81,11 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
             found = [] if target is None else [target]
         case _:
             found = []
-    found += read_in(context, _query_in(context, statement), is_change=statement.kind in _CHANGES_ROWS)
+    query = _query_in(context, statement)
+    if statement.kind in _CHANGES_ROWS:
+        found += read_by_change(context, query)
+    if statement.kind not in _CHANGES_ROWS - {StatementKind.INSERT} and query:
+        found += _read_by_query(context, query)
     return list({one.table.key: one for one in found}.values())
 
 
@@ -115,17 +119,15 @@ def target_of(context: Context, statement: Statement) -> GroupedTable | None:
     return None if name is None else find(context, name)
 
 
-def read_in(context: Context, query: str, *, is_change: bool = False) -> Sequence[GroupedTable]:
-    """Those that a query, or a change with all that it has, names where tables stand."""
-    if not query:
-        return []
+def read_by_change(context: Context, change: str) -> Sequence[GroupedTable]:
+    """Those that a change names where tables stand, its target included."""
     catalog, known = context.gateway.catalog, context.gateway.shared(_KnownReads)
-    shape = lately(query) if len(query) <= LONGEST_TEXT else None
-    key = None if shape is None else (shape[0], catalog.version, context.temporaries, is_change)
+    shape = lately(change) if len(change) <= LONGEST_TEXT else None
+    key = None if shape is None else (shape[0], catalog.version, context.temporaries)
     found = known.get(key)
     if found is None:
         planned = planned_over(catalog, groups_of(context), context.temporaries)
-        analysis = analyse(number_parameters(query), planned, must=not is_change)
+        analysis = analyse(number_parameters(change), planned)
         if analysis is None:
             return []  # DuckDB runs it as it is; the view of the table says that it cannot be read so.
         found = tuple(catalog.grouped[ref.table.key] for ref in analysis.refs)
@@ -134,6 +136,42 @@ def read_in(context: Context, query: str, *, is_change: bool = False) -> Sequenc
         if key is not None:
             known[key] = found
     return found
+
+
+def _has_own_definitions(context: Context) -> bool:
+    """Whether a text may read a table that it does not name: views of the database are expanded before."""
+    return context.gateway.has_macros or bool(context.connections.transactions.definitions.temporary_texts)
+
+
+def _read_by_query(context: Context, query: str) -> list[GroupedTable]:
+    """Those that a query reads, also by way of views, macros and `query()`."""
+    texts, found = [query], []
+    for text in texts:  # It grows.
+        used = references(significant(text))
+        more = [lexeme.string or "" for lexeme in used.queries]
+        for one in used.names:
+            if one.sort is Sort.RELATION and (table := find(context, one.name)) is not None:
+                found.append(table)
+            elif one.sort in (Sort.RELATION, Sort.FUNCTION):
+                more += _definitions_of(context, one)
+        texts += [text for text in dict.fromkeys(more) if text not in texts]
+    return found
+
+
+def _definitions_of(context: Context, used: Reference) -> list[str]:
+    """The texts of the views or macros that a name may mean."""
+    name, is_relation = used.name[-1].lower(), used.sort is Sort.RELATION
+    own = context.connections.transactions.definitions.temporary_texts.get(name)
+    if own is not None and (not is_relation or name in context.temporaries):
+        return [own]
+    if not is_relation and not context.gateway.has_macros:
+        return []
+    kinds = ("VIEW",) if is_relation else ("MACRO", "MACRO TABLE")
+    return [
+        one.sql
+        for one in context.gateway.catalog.definitions
+        if one.kind in kinds and one.name.lower() == name
+    ]
 
 
 def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:

@@ -23,6 +23,7 @@ from ....planner.spreading import bytes_read
 from ....planner.tier import Tier
 from ....results.opening import exactly
 from ....results.result import Result
+from ....sql.pivots import with_values
 from ....storage import duck, interruption
 from ....storage.rows import HANDED_IN
 from ....system_tables.filling import fill_system_tables
@@ -155,6 +156,7 @@ def run_query(
         context.execution.tier, context.execution.was_known = Tier.ROUTE, True
         return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
+    sql = with_values(sql, lambda query: [value for (value,) in context.run(query, None).fetchall()])
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
         return _first_rows(context, sessions, planned, sql, parameters)

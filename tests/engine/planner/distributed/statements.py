@@ -43,6 +43,12 @@ AGGREGATES = [
     "SELECT DISTINCT ON (x) * FROM a ORDER BY x, k DESC, s",
     "SELECT DISTINCT ON (k) k, s FROM a ORDER BY k, s DESC",
     "PIVOT a ON s IN ('s1', 's2') USING sum(k) GROUP BY x",
+    "PIVOT a ON s USING sum(k) GROUP BY x",
+    "PIVOT a ON k % 2, x > 3 USING count(*) AS n, max(m) GROUP BY s ORDER BY s LIMIT 3",
+    "PIVOT a ON x IN (SELECT k FROM r WHERE k < 3 GROUP BY k ORDER BY k DESC) USING count(*) GROUP BY s",
+    "WITH t AS (SELECT k, x, s FROM a), p AS (PIVOT t ON x USING max(k)) FROM p JOIN c USING (s)",
+    "PIVOT (SELECT x, s, NULL::INT AS v FROM a) ON v USING max(x)",
+    "FROM (SELECT k, x, s FROM a) PIVOT (sum(k) FOR x IN (1, 2)) p JOIN c ON p.s = c.s",
     "UNPIVOT (SELECT s, k, x FROM a) ON k, x",
 ]
 WINDOWS = [

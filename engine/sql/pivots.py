@@ -1,0 +1,102 @@
+"""PIVOT without a list of values, which DuckDB runs as several statements and so cannot export as one plan.
+
+Promises: `with_values` gives the same result in one statement, with the values that DuckDB would have looked up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from ..types import quote_string
+from .lexer import Lexeme, matching_parenthesis, significant
+
+_PIVOTS = ("PIVOT", "PIVOT_WIDER")
+_ENDS = frozenset({"USING", "GROUP", "ORDER", "LIMIT", "OFFSET", "UNION", "INTERSECT", "EXCEPT"})
+_QUERIES = frozenset({"SELECT", "FROM", "WITH", "VALUES"})
+_NO_VALUE = "no value to pivot on"
+
+
+def with_values(sql: str, ask: Callable[[str], Sequence[str]]) -> str:
+    """A query in which every PIVOT lists its values. ask: runs a query of one text column."""
+    if "PIVOT" not in sql.upper():
+        return sql
+    lexemes = significant(sql)
+    for at, lexeme in enumerate(lexemes):
+        if lexeme.upper in _PIVOTS and (listed := _listed(sql, lexemes, at, ask)) is not None:
+            return with_values(listed, ask)
+    return sql
+
+
+def _level(lexemes: list[Lexeme], start: int) -> Iterator[int]:
+    """The indexes from one on that are in no further parentheses, up to the end of those around it."""
+    at: int | None = start
+    while at is not None and at < len(lexemes) and lexemes[at].text not in (")", ";"):
+        yield at
+        at = matching_parenthesis(lexemes, at) if lexemes[at].text == "(" else at
+        at = None if at is None else at + 1
+
+
+def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Sequence[str]]) -> str | None:
+    """The query with values for the first column of this PIVOT that has none; None if all have."""
+
+    def text(start: int, end: int) -> str:
+        return sql[lexemes[start].start : lexemes[end - 1].end]
+
+    level = list(_level(lexemes, pivot))
+    if (
+        pivot
+        and lexemes[pivot - 1].text not in ("(", ")")
+        or not any(lexemes[at].upper == "ON" for at in level)
+    ):
+        return None  # It is the PIVOT of standard SQL, which always has its values.
+    behind = (matching_parenthesis(lexemes, level[-1]) if lexemes[level[-1]].text == "(" else None) or level[
+        -1
+    ]
+    on = max(at for at in level if lexemes[at].upper == "ON")
+    if (
+        any(lexemes[at].upper == "FOR" for at in _level(lexemes, pivot + 2))
+        and lexemes[pivot + 1].text == "("
+    ):
+        return None
+    stop = next((at for at in level if at > on and lexemes[at].upper in _ENDS), behind + 1)
+    commas = [at for at in level if on < at < stop and lexemes[at].text == ","]
+    for start, end in zip((at + 1 for at in (on, *commas)), (*commas, stop), strict=True):
+        word = next((at for at in level if start < at < end and lexemes[at].upper == "IN"), end)
+        if start >= end or (word < end and (word + 2 >= end or lexemes[word + 2].upper not in _QUERIES)):
+            continue
+        column = text(start, word)
+        query = (
+            f"SELECT CAST(#1 AS VARCHAR) FROM {text(word + 1, end)}"
+            if word < end
+            else f"SELECT DISTINCT CAST({column} AS VARCHAR) FROM {text(pivot + 1, on)}"
+            f" WHERE ({column}) IS NOT NULL ORDER BY 1"
+        )
+        values = ", ".join(map(quote_string, ask(_with_ctes(sql, lexemes, pivot, query))))
+        listed = f"({column}) IN ({values or f'NULL AS {quote_string(_NO_VALUE)}'})"
+        whole = (
+            sql[lexemes[pivot].start : lexemes[start].start]
+            + listed
+            + sql[lexemes[end - 1].end : lexemes[behind].end]
+        )
+        if not values:  # A list cannot be empty.
+            whole = f"SELECT COLUMNS(lambda name: NOT contains(name, '{_NO_VALUE}')) FROM ({whole})"
+        return sql[: lexemes[pivot].start] + whole + sql[lexemes[behind].end :]
+    return None
+
+
+def _with_ctes(sql: str, lexemes: list[Lexeme], place: int, query: str) -> str:
+    """A query under the CTEs that are defined at an index of a statement."""
+    for start in reversed([at for at in range(place) if lexemes[at].upper == "WITH"]):
+        level = list(_level(lexemes, start))
+        ends = [(at, matching_parenthesis(lexemes, at) or at) for at in level if lexemes[at].text == "("]
+        if place > max([level[-1], *(end for _, end in ends)]):
+            continue
+        last = None
+        for at, end in ends:
+            if lexemes[at - 1].upper in ("AS", "MATERIALIZED") and end < place:
+                last = end
+                if lexemes[end + 1].text != ",":
+                    break
+        if last is not None:
+            query = f"{sql[lexemes[start].start : lexemes[last].end]} FROM ({query})"
+    return query
