@@ -131,7 +131,8 @@ def _rows_of(
 ) -> ArrowRows:
     names = [column.name for column in columns]
     schema = reader.schema
-    if schema.names != names:
+    is_renamed = schema.names != names
+    if is_renamed:
         schema = pa.schema([field.with_name(name) for field, name in zip(schema, names, strict=True)])
 
     def batches() -> Iterator[pa.RecordBatch]:
@@ -142,7 +143,7 @@ def _rows_of(
                 return
             except Exception as error:
                 raise failure() or error from None
-            yield pa.RecordBatch.from_arrays(batch.columns, schema=schema)
+            yield pa.RecordBatch.from_arrays(batch.columns, schema=schema) if is_renamed else batch
 
     return ArrowRows(schema, batches(), reader.close, connection)
 
