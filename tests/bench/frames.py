@@ -18,11 +18,13 @@ from .serving import served
 
 MOST_RATIO = 1.3
 """Of the embedded database to DuckDB, on the way to pandas."""
+MOST_SERVER_RATIO = 3.0
+"""Of a server to DuckDB, on the way to Arrow."""
 _ROWS = "SELECT range AS id, range * 1.5::DOUBLE AS amount, 'name ' || range % 1000 AS name FROM range({})"
 
 
 def run(rows: int, shards: int, runs: int) -> bool:
-    """Print the medians and their ratios. Returns whether the way to pandas is within MOST_RATIO."""
+    """Print the medians and their ratios. Returns whether MOST_RATIO and MOST_SERVER_RATIO are met."""
     with (
         tempfile.TemporaryDirectory() as folder,
         served(Path(folder, "served"), protocol="lines") as server,
@@ -37,18 +39,20 @@ def run(rows: int, shards: int, runs: int) -> bool:
             connection.execute("CHECKPOINT")
         frame = plain.execute("FROM t").df()
         print(f"{rows:,} rows of three columns, {shards} shards; medians of {runs} runs")
-        ratio = _compare("to pandas", sides, lambda one: len(one.execute("FROM t").df()), rows, runs)
-        _compare("to Arrow", sides, lambda one: len(one.sql("FROM t").to_arrow_table()), rows, runs)
+        pandas = _compare("to pandas", sides, lambda one: len(one.execute("FROM t").df()), rows, runs)
+        arrow = _compare("to Arrow", sides, lambda one: len(one.sql("FROM t").to_arrow_table()), rows, runs)
         _compare("join a frame", sides, partial(_join, frame), rows, runs)
-    return ratio <= MOST_RATIO
+    return pandas["embedded"] <= MOST_RATIO and arrow["server"] <= MOST_SERVER_RATIO
 
 
 def _join(frame: Any, connection: Any) -> int:
     return connection.execute("SELECT count(*) FROM t JOIN frame USING (id, name)").fetchall()[0][0]
 
 
-def _compare(what: str, sides: dict[str, Any], count: Callable[[Any], int], rows: int, runs: int) -> float:
-    """Print one line; the ratio of the embedded database."""
+def _compare(
+    what: str, sides: dict[str, Any], count: Callable[[Any], int], rows: int, runs: int
+) -> dict[str, float]:
+    """Print one line. Returns the ratio of each side to DuckDB."""
     for name, connection in sides.items():
         if count(connection) != rows:
             raise RuntimeError(f"{what}: {name} has not all rows")
@@ -56,4 +60,4 @@ def _compare(what: str, sides: dict[str, Any], count: Callable[[Any], int], rows
     medians = {name: statistics.median(values) for name, values in times.items()}
     told = (f"{name} {s * 1000:6.0f} ms ({s / medians['DuckDB']:.2f} ×)" for name, s in medians.items())
     print(f"{what:<13} {'   '.join(told)}")
-    return medians["embedded"] / medians["DuckDB"]
+    return {name: median / medians["DuckDB"] for name, median in medians.items()}
