@@ -29,7 +29,7 @@ from .configuring import dependencies, on_commit, paths
 from .context import Context
 from .defining import definitions
 from .permitting import permission
-from .reading import queries
+from .reading import fragments, queries
 from .reading.own_rows import seeing_own
 
 if TYPE_CHECKING:
@@ -393,6 +393,8 @@ def _run_alone(context: Context, statement: Statement, parameters: Parameters) -
 
 def _run_anew(context: Context, statement: Statement, parameters: Parameters) -> Result:
     sql = statement.written
+    if sql.startswith(fragments.MOVED_ROWS) and (kept := fragments.keep_moved_rows(context, sql)) is not None:
+        return kept
     is_hidden = bool(context.temporaries) and temporary.hides(context, sql)
     if not is_hidden:
         known = small_writes.run_small(context, sql, parameters) or small_writes.run_list(

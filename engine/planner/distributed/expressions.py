@@ -197,11 +197,6 @@ def sql_of(expression: Expr, name_of: Callable[[Column], str]) -> str:
     return "".join(piece if isinstance(piece, str) else sql_of(piece, name_of) for piece in expression.pieces)
 
 
-def label(column: Column) -> str:
-    """What a column is called in generated SQL."""
-    return f"{column.name}_{column.number}"
-
-
 def typed_null(column: Column) -> str:
     """An expression with the type of a column."""
     return column.sample or f"CAST(NULL AS {column.type})"

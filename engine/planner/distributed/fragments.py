@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from math import ceil
 
 from ...types import quote_identifier
@@ -22,13 +22,15 @@ from ..tier import Tier
 from .cardinality import Estimator
 from .description import hint, steps
 from .environment import Environment
-from .expressions import Column, label, sql_of, typed_null
+from .expressions import Column, Trait, sql_of, typed_null
 from .operators import Exchange, Node, Query, Reference, Scan, Site, Source
 from .placement import COORDINATOR, THIS_PLACE
 from .pruning import in_order
 from .writer import NO_COLUMN, Writer
 
 Places = tuple[int, ...]
+Consumer = Exchange | str | None
+"""What a fragment is known by: the exchange or the CTE that it gives its rows to, or None for the client."""
 
 
 def cut(query: Query, environment: Environment, catalog_version: int, estimator: Estimator | None) -> Plan:
@@ -45,16 +47,15 @@ def _within(top: Node) -> Iterator[Node]:
 
 
 class _Cutter:
-    """A fragment is known by what it gives its rows to: an exchange, the name of a CTE, or None for the client."""
-
     def __init__(self, query: Query, environment: Environment, estimator: Estimator | None) -> None:
         self._query = query
         self._environment = environment
         self._estimator = estimator
-        self._places: dict[Exchange | str | None, Places] = {None: (COORDINATOR,)}
-        self._readers: dict[str, dict[Exchange | str | None, None]] = {name: {} for name in query.ctes}
+        self._places: dict[Consumer, Places] = {None: (COORDINATOR,)}
+        self._readers: dict[str, dict[Consumer, None]] = {name: {} for name in query.ctes}
         self._read: dict[str, set[Column]] = {name: set() for name in query.ctes}
         self._kept: dict[str, Move] = {}
+        self._moves: dict[Hashable, Move] = {}
         self._hints: list[str] = []
         self._count = 0
         self._visit(query.root, None)
@@ -66,7 +67,7 @@ class _Cutter:
             for reader in readers:
                 self._visit(query.ctes[name], reader)
 
-    def _visit(self, top: Node, fragment: Exchange | str | None) -> None:
+    def _visit(self, top: Node, fragment: Consumer) -> None:
         for node in _within(top):
             if isinstance(node, Reference):
                 self._readers[node.name][fragment] = None
@@ -77,7 +78,7 @@ class _Cutter:
 
     def plan(self, catalog_version: int) -> Plan:
         query = self._query
-        pieces = self._pieces(None, query.root, query.outputs, [*map(quote_identifier, query.names)])
+        pieces, _ = self._written(None, query.root, query.outputs, [*map(quote_identifier, query.names)])
         merge = tuple(piece for piece in pieces if isinstance(piece, str | FragmentSlot))
         at_groups = [
             node for key in self._places if self._places[key] != (COORDINATOR,) for node in self._nodes(key)
@@ -94,7 +95,7 @@ class _Cutter:
             hints=tuple(dict.fromkeys(self._hints)),
         )
 
-    def _inlined(self, fragment: Exchange | str | None) -> list[str]:
+    def _inlined(self, fragment: Consumer) -> list[str]:
         """The CTEs that are part of a fragment's text."""
         return [
             name
@@ -102,7 +103,7 @@ class _Cutter:
             if fragment in readers and name not in self._places
         ]
 
-    def _nodes(self, fragment: Exchange | str | None) -> list[Node]:
+    def _nodes(self, fragment: Consumer) -> list[Node]:
         """The operators of a fragment, inputs first."""
         if isinstance(fragment, Exchange):
             top = fragment.child
@@ -111,22 +112,21 @@ class _Cutter:
         tops = [*(self._query.ctes[name] for name in self._inlined(fragment)), top]
         return [node for one in tops for node in reversed(list(_within(one)))]
 
-    def _pieces(
-        self,
-        fragment: Exchange | str | None,
-        top: Node,
-        columns: Sequence[Column],
-        names: Sequence[str] | None,
-    ) -> list[Piece | FragmentSlot]:
+    def _written(
+        self, fragment: Consumer, top: Node, columns: Sequence[Column], names: Sequence[str] | None = None
+    ) -> tuple[list[Piece | FragmentSlot], Writer]:
         places, slots = self._places[fragment], list[Piece | FragmentSlot]()
 
-        def name_of(node: Scan | Exchange | Reference) -> str:
-            if isinstance(node, Reference) and node.name not in self._places:
-                return node.name
+        def name_of(node: Scan | Exchange | Reference) -> tuple[str, Sequence[Column]]:
+            outputs = node.outputs if isinstance(node, Exchange) else ()
+            if isinstance(node, Reference):
+                outputs = in_order(self._read[node.name])
+                if node.name not in self._places:
+                    return node.name, outputs
             if isinstance(node, Scan) and places == (COORDINATOR,):
-                return self._environment.name_at_coordinator(node.table)
+                return self._environment.name_at_coordinator(node.table), ()
             slots.append(self._slot(node, places))
-            return f"\0{len(slots) - 1}\0"
+            return f"\0{len(slots) - 1}\0", outputs
 
         writer = Writer(name_of)
         ctes = [
@@ -136,53 +136,53 @@ class _Cutter:
         text = (f"WITH {', '.join(ctes)} " if ctes else "") + writer.query(top, columns, names)
         slots.append(PlaceSlot())
         texts = text.replace(THIS_PLACE, "\0-1\0").split("\0")
-        return [slots[int(part)] if at % 2 else part for at, part in enumerate(texts)]
+        return [slots[int(part)] if at % 2 else part for at, part in enumerate(texts)], writer
 
     def _slot(self, node: Scan | Exchange | Reference, places: Places) -> Piece | FragmentSlot:
         if isinstance(node, Scan):
             return TableSlot(node.table)
         if isinstance(node, Reference):
             return MoveSlot(self._kept.get(node.name) or self._keep(node.name))
-        source = self._fragment(node, node.child, node.outputs)
-        if self._estimator is not None and (found := hint(node, self._nodes(node), self._estimator)):
+        source, writer = self._fragment(node, node.child, node.outputs)
+        nodes = self._nodes(node)
+        if self._estimator is not None and (found := hint(node, nodes, self._estimator)):
             self._hints.append(found)
         if places == (COORDINATOR,):
             return FragmentSlot(source)
         copies = len(places) if node.kind.copies else 1
         kind = MoveKind.GATHER if node.kind is MoveKind.BROADCAST and copies == 1 else node.kind
-        destination = None if node.destination is None else sql_of(node.destination, label)
+        destination = None if node.destination is None else sql_of(node.destination, writer.label)
         rows, size = (copies * (one or 0) for one in (source.rows, source.bytes))
-        return MoveSlot(Move(_moved(source), kind, source, places, destination, node.reason, rows, size))
+        move = Move(_moved(source), kind, source, places, destination, node.reason, rows, size)
+        if any(one.traits & Trait.VOLATILE for one in nodes):
+            return MoveSlot(move)
+        # Rows that several parts of a query need move once.
+        text = source.sql(lambda table: repr(table.key))
+        return MoveSlot(self._moves.setdefault((text, source.shards, places, destination), move))
 
     def _keep(self, name: str) -> Move:
-        source = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
+        source, _ = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
         reason = "several fragments read it"
-        self._kept[name] = Move(
-            _moved(source), MoveKind.MATERIALIZE, source, source.shards, None, reason, 0, 0
-        )
+        self._kept[name] = Move(_moved(source), MoveKind.MATERIALIZE, source, source.shards, None, reason, 0, 0)
         return self._kept[name]
 
-    def _fragment(self, fragment: Exchange | str, top: Node, columns: Sequence[Column]) -> Fragment:
-        pieces = tuple(
-            one for one in self._pieces(fragment, top, columns, None) if not isinstance(one, FragmentSlot)
-        )
-        nodes, estimator = self._nodes(fragment), self._estimator
-        places = tuple(
-            self._environment.group_count if one == COORDINATOR else one for one in self._places[fragment]
-        )
-        row = ", ".join(f"{typed_null(column)} AS {label(column)}" for column in columns)
+    def _fragment(self, fragment: Exchange | str, top: Node, columns: Sequence[Column]) -> tuple[Fragment, Writer]:
+        pieces, writer = self._written(fragment, top, columns)
+        nodes, estimator, coordinator = self._nodes(fragment), self._estimator, self._environment.group_count
+        row = ", ".join(f"{typed_null(column)} AS {writer.label(column)}" for column in columns)
         self._count += 1
-        return Fragment(
+        made = Fragment(
             f"fragment_{self._count}",
-            pieces,
-            places,
+            tuple(piece for piece in pieces if not isinstance(piece, FragmentSlot)),
+            tuple(coordinator if place == COORDINATOR else place for place in self._places[fragment]),
             _routes(nodes),
             steps(nodes) or "scan",
-            states=tuple((label(column), "{0}") for column in columns if column.sample),
+            states=tuple((writer.label(column), "{0}") for column in columns if column.sample),
             row_type=f"SELECT {row or NO_COLUMN}",
             rows=None if estimator is None else ceil(estimator.rows(top)),
             bytes=None if estimator is None else ceil(estimator.bytes(top, columns)),
         )
+        return made, writer
 
 
 def _moved(source: Fragment) -> str:

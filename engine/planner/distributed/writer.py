@@ -5,13 +5,14 @@ Joins stay in one FROM clause wherever they can, since DuckDB does not reorder t
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 from enum import IntEnum
 
 from ...lazy import dataclass
 from ...types import quote_identifier
-from .expressions import Column, Expr, label, sql_of
+from .expressions import Column, Expr, sql_of
 from .operators import (
     Aggregate,
     Clause,
@@ -73,16 +74,28 @@ class _Select:
 
 
 class Writer:
-    """Writes the queries of one fragment. name_of: what a table, an exchange or a CTE is called in them."""
+    """Writes the queries of one fragment.
 
-    def __init__(self, name_of: Callable[[Scan | Exchange | Reference], str]) -> None:
+    name_of: what a table, an exchange or a CTE is called in them; and the columns of the latter two, in their order.
+    """
+
+    def __init__(self, name_of: Callable[[Scan | Exchange | Reference], tuple[str, Sequence[Column]]]) -> None:
         self._name_of = name_of
         self._aliases = 0
+        self._labels: dict[Column, str] = {}
+        self._stems: Counter[str] = Counter()
+
+    def label(self, column: Column) -> str:
+        """What a column is called. It depends on this fragment alone, so that equal fragments have equal texts."""
+        if column not in self._labels:
+            self._stems[column.name] += 1
+            self._labels[column] = f"{column.name}_{self._stems[column.name]}"
+        return self._labels[column]
 
     def query(self, node: Node, columns: Sequence[Column], names: Iterable[str] | None = None) -> str:
         """The query of these columns of an operator, under their labels unless it is given names."""
         select = self._select(node, frozenset(columns))
-        return select.text(columns, map(label, columns) if names is None else names)
+        return select.text(columns, map(self.label, columns) if names is None else names)
 
     def _alias(self, stem: str = "s") -> str:
         self._aliases += 1
@@ -93,14 +106,14 @@ class Writer:
         return _Select(f"{text} AS {alias}", {column: f"{alias}.{name}" for column, name in names.items()})
 
     def _positional(self, text: str, columns: Sequence[Column]) -> _Select:
-        select = self._relation(text, {column: label(column) for column in columns})
-        select.source += f"({', '.join(map(label, columns))})" if columns else ""
+        select = self._relation(text, {column: self.label(column) for column in columns})
+        select.source += f"({', '.join(map(self.label, columns))})" if columns else ""
         return select
 
     def _nested(self, select: _Select, wanted: Iterable[Column]) -> _Select:
         columns = in_order(one for one in wanted if one in select.values)
         return self._relation(
-            f"({select.text(columns, map(label, columns))})", {one: label(one) for one in columns}
+            f"({select.text(columns, map(self.label, columns))})", {one: self.label(one) for one in columns}
         )
 
     def _input(self, node: Node, wanted: frozenset[Column], latest: _Stage) -> _Select:
@@ -112,7 +125,7 @@ class Writer:
         match node:
             case Scan():
                 names = {column: quote_identifier(name) for column, name in node.names.items()}
-                return self._relation(self._name_of(node), names, "t")
+                return self._relation(self._name_of(node)[0], names, "t")
             case Source():
                 return self._positional(sql_of(node.relation, str), node.outputs)
             case Exchange():
@@ -128,12 +141,13 @@ class Writer:
         raise AssertionError(node)
 
     def _moved(self, node: Exchange | Reference, sources: Mapping[Column, Column]) -> _Select:
-        """Rows lose their collations when they move."""
-        names = {
-            column: label(source) + (f" COLLATE {column.collation}" if column.collation else "")
+        """sources: for each column, that of the input. Rows lose their collations when they move."""
+        text, columns = self._name_of(node)
+        select = self._positional(text, columns)
+        select.values = {
+            column: select.values[source] + (f" COLLATE {column.collation}" if column.collation else "")
             for column, source in sources.items()
         }
-        select = self._relation(self._name_of(node), names)
         return self._nested(select, sources) if any(column.collation for column in sources) else select
 
     def _unary(self, node: Unary, needed: frozenset[Column]) -> _Select:
@@ -198,7 +212,7 @@ class Writer:
         return select
 
     def _set_operation(self, node: SetOperation) -> _Select:
-        names = [label(column) for column in node.outputs]
+        names = [self.label(column) for column in node.outputs]
         text = f" {node.operation} ".join(
             f"({self.query(below, own, names)})" for below, own in node.branches
         )

@@ -24,6 +24,7 @@ from ...system_tables.filling import fill_system_tables
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
+from .fragments import PLANNED
 from .learning import learn_from_run
 from .memory import run_in_room
 from .own_rows import seeing_own
@@ -344,8 +345,11 @@ def _planned(
     context: Context, sql: str, parameters: Parameters, *, prune: bool = True, without: Tier | None = None
 ) -> Planned:
     """Plan a query and keep its shape for the next one. without: a tier that must not be used."""
-    from ...planner.planner import plan_query
+    from ...planner.gather import over_views
+    from ...planner.planner import Planned, plan_query
 
+    if context.client.node and sql.startswith(PLANNED):
+        return Planned(over_views(sql, context.gateway.catalog.version, "its coordinator has planned it"), sql, None)
     allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers
     if context.has_own_macros or context.gateway.calls_macro(sql):
         # A shard does not know the session's own, and has only its own rows to give to others.

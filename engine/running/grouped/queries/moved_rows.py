@@ -22,6 +22,7 @@ from ....storage.rows import HANDED_IN, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ...changing.staged import arrow_moves
 from ...reading.forms import form_of
+from ...reading.fragments import MOVED_ROWS, PLANNED
 from ..connections.at_once import at_once
 
 if TYPE_CHECKING:
@@ -39,11 +40,18 @@ _DESTINATION = '"destination of the row"'
 
 
 class MovedRows:
-    """Those of one query, whose groups these sessions read."""
+    """Those of one query, whose groups these sessions read. is_lent: they are rolled back when it ends."""
 
     def __init__(
-        self, context: Context, sessions: GroupSessions, planned: GroupPlan, parameters: Parameters
+        self,
+        context: Context,
+        sessions: GroupSessions,
+        planned: GroupPlan,
+        parameters: Parameters,
+        *,
+        is_lent: bool,
     ) -> None:
+        self._create = f"{MOVED_ROWS if is_lent else ''}CREATE OR REPLACE TEMP TABLE"
         self._context = context
         self._sessions = sessions
         self._planned = planned
@@ -56,6 +64,12 @@ class MovedRows:
     def text(self, fragment: Fragment, shard: int) -> str:
         """What a group runs for a fragment, once it was brought what that needs."""
         return fragment.sql(_name, lambda move: self._tables[move.name], shard)
+
+    def marked(self, fragment: Fragment, sql: str) -> str:
+        """A query over the text of a fragment, which the group plans itself only if that pays."""
+        import os
+        if os.environ.get("ALLV"): return PLANNED + sql
+        return PLANNED + sql if fragment.moves() or not self._planned.is_kept else sql
 
     def bring(self, fragment: Fragment) -> None:
         """Bring the groups of a fragment all that it needs of others. Raises errors.Error."""
@@ -76,7 +90,7 @@ class MovedRows:
         table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {form}')}"
         self._left += [(group, table) for group in readers.values()]
         sources = {self._group(move.source, shard): shard for shard in move.source.shards}
-        create = f"CREATE OR REPLACE TEMP TABLE {table} AS"
+        create = f"{self._create} {table} AS"
         making = f"{create} SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
         if move.kind is MoveKind.MATERIALIZE:
             at_once(lambda group: self._keep(move, create, group, sources[group]), list(sources))
@@ -121,7 +135,7 @@ class MovedRows:
         copies = 1 if is_dealt else len(readers)
 
         def offer(group: str) -> Offer:
-            sql = self._leaving(move, columns, sources[group])
+            sql = self.marked(move.source, self._leaving(move, columns, sources[group]))
             with work(move.source.name, sources[group]) as done:
                 session = self._sessions.exchanging(group)
                 made = session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)

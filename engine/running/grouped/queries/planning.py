@@ -46,13 +46,14 @@ _MARK = "OVER GROUPS "
 class GroupPlan:
     """A plan whose shards are groups. groups: by the places of its tables. reads_here: whether it reads others, too.
 
-    forms: what is known of its fragments.
+    forms: what is known of its fragments. is_kept: it was found in the cache, so its texts are likely to come again.
     """
 
     plan: Plan
     groups: Sequence[str]
     reads_here: bool
     forms: Forms
+    is_kept: bool = False
 
     def group_of(self, place: int) -> str:
         """Who reads at a place: a group, or nobody else than this database (empty).
@@ -95,7 +96,7 @@ def plan_over(
     key = None if is_explained else _key(context, tables, sql, parameters)
     sizes, plan = known.get(key, ((), None))
     if plan is not None and sizes == Samples(context, sessions, groups, _tables_of(plan)).size_classes():
-        return _over(context, sessions, plan, groups)
+        return replace(_over(context, sessions, plan, groups), is_kept=True)
     if (plan := _routed(context, tables, groups, sql, parameters)) is not None:
         return _over(context, sessions, plan, groups)
     catalog = planned_over(context.gateway.catalog, groups, with_others=True)

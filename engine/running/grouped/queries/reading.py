@@ -82,7 +82,7 @@ class GroupReads:
         self._planned = planned
         self._lender = lender
         self._is_in_transaction = lender is None
-        self._moved = MovedRows(context, sessions, planned, parameters)
+        self._moved = MovedRows(context, sessions, planned, parameters, is_lent=lender is not None)
 
     def look(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
@@ -93,7 +93,7 @@ class GroupReads:
 
     def text(self, fragment: Fragment, shard: int) -> str:
         """What a group runs. It has the tables under the names that users give them."""
-        return self._moved.text(fragment, shard)
+        return self._moved.marked(fragment, self._moved.text(fragment, shard))
 
     are_apart = True
 
