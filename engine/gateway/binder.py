@@ -139,8 +139,8 @@ class GatewayBinder:
     def same_meaning(self, one: str, other: str) -> bool:
         """Whether DuckDB's parser makes the same tree of both texts.
 
-        Places, ways to write an interval or a part of a date, and the names of a function that has several are left
-        aside.
+        Ignored are source positions, the spelling of an interval, a date part or IS NOT NULL, the case of a type name,
+        and which alias of a function is used.
         """
         tree, anew = self._tree(one), self._tree(other)
         if tree is None or anew is None:
@@ -226,7 +226,19 @@ def _renamed(value: Any, first_names: Mapping[str, str]) -> Any:
             part = renamed["arguments"][0]["expression"]
             if isinstance(part.get("literal"), str):
                 part["literal"] = part["literal"].lower()
-        return renamed
+        return _respelled(renamed)
     if isinstance(value, list):
         return [_renamed(inner, first_names) for inner in value]
     return value
+
+
+def _respelled(node: dict[str, Any]) -> dict[str, Any]:
+    """A node as sqlglot spells it: a type name in capitals, `x IS NOT NULL` as `NOT x IS NULL`."""
+    if node.get("class") == "TYPE" and node["type_name"].isascii():  # DuckDB folds the case of ASCII only.
+        name = node["type_name"]
+        if node.get("qualified_name") == {"path": [name]}:
+            return {**node, "type_name": name.upper(), "qualified_name": {"path": [name.upper()]}}
+    if node.get("type") == "OPERATOR_IS_NOT_NULL":
+        is_null = {**node, "type": "OPERATOR_IS_NULL", "alias": ""}
+        return {**node, "type": "OPERATOR_NOT", "children": [is_null]}
+    return node

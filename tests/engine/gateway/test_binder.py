@@ -50,3 +50,21 @@ def test_a_macro_that_hides_a_function_is_noticed(
     with database.session() as session:
         make(session, tmp_path / "other.duckdb")
         assert session.context.binder.functions()["upper"].kind == "macro"
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "is_same"),
+    [
+        ("x::date", "CAST(x AS DATE)", True),
+        ("x::decimal(7, 2)", "x::DECIMAL(7, 2)", True),
+        ("x::decimal(7, 2)", "x::DECIMAL(7, 3)", False),
+        ("x::date", "x::TIMESTAMP", False),
+        ("x::ENUM('a')", "x::ENUM('A')", False),
+        ("x::STRUCT(a INTEGER)", "x::STRUCT(A INTEGER)", False),
+        ("x IS NOT NULL AS a", "NOT x IS NULL AS a", True),
+        ("x IS NOT NULL", "x IS NULL", False),
+        ("(x IS NOT NULL) = y", "NOT (x IS NULL) = y", False),
+    ],
+)
+def test_another_spelling_has_the_same_meaning(session: Session, one: str, other: str, is_same: bool) -> None:
+    assert session.context.binder.same_meaning(f"SELECT {one}", f"SELECT {other}") is is_same
