@@ -1,7 +1,9 @@
-"""A star join: one sharded table of facts, and reference tables each of which is joined to it by one integer key.
+"""A star join: a sharded fact table, and dimensions each of which is joined to it by one integer key.
+
+A dimension is a reference table, or a sharded table that is much smaller than the fact table.
 
 DuckDB takes a fifth of a calendar for any range of dates, and does not know that the facts cover five of its hundred
-years. Reference tables are small and at hand, so what their conditions leave is counted instead.
+years. Dimensions are small and at hand, so what their conditions leave is counted instead.
 Promises: no question reads more than `MOST_COUNTED` rows, whatever the size of the facts. The figures choose among
 plans that are all right.
 """
@@ -23,7 +25,9 @@ from .merging import select_of
 from .names import owner
 
 MOST_COUNTED = 250_000
-"""Of a larger reference table DuckDB's estimate is taken."""
+"""Of a larger dimension DuckDB's estimate is taken."""
+_FACTS_TO_A_DIMENSION_ROW = 4
+"""At least, for a sharded dimension. A table of about the same size is a second fact table."""
 _SAMPLE_ROWS = 8192
 _ONE = exp.Literal.number(1)
 
@@ -33,7 +37,7 @@ Keys = Mapping[TableRef, Sequence[exp.Column]]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Dimension:
-    """A reference table whose `key` equals `foreign_key` of the facts. filters: the conditions on it alone."""
+    """A table whose `key` equals `foreign_key` of the facts. filters: the conditions on it alone."""
 
     ref: TableRef
     key: exp.Column
@@ -54,15 +58,14 @@ class Star:
     dimensions: list[Dimension]
 
 
-def star_of(analysis: Analysis, select: exp.Select) -> Star | None:
+def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> Star | None:
     """The star that a SELECT joins; None if it joins anything else."""
     join = join_of(analysis, select)
     if join is None or join.optional is not None:
         return None
-    sharded = [ref for ref in join.refs if not ref.table.is_reference]
-    if len(sharded) != 1:
+    facts = _fact_table(join.refs, statistics)
+    if facts is None:
         return None
-    (facts,) = sharded
     filters = {ref: [one for one, refs in join.conditions if refs == {ref}] for ref in join.refs}
     dimensions: dict[TableRef, Dimension] = {}
     for condition, refs in join.conditions:
@@ -78,6 +81,16 @@ def star_of(analysis: Analysis, select: exp.Select) -> Star | None:
     if len(dimensions) < len(join.refs) - 1:
         return None
     return Star(facts, filters[facts], list(dimensions.values()))
+
+
+def _fact_table(refs: Sequence[TableRef], statistics: Statistics) -> TableRef | None:
+    """The sharded table that is much larger than all other sharded ones, if there is one."""
+    rows = {ref: all_rows(ref, statistics) for ref in refs if not ref.table.is_reference}
+    if not rows:
+        return None
+    largest = max(rows, key=rows.__getitem__)
+    others = (count for ref, count in rows.items() if ref is not largest)
+    return largest if max(others, default=0) * _FACTS_TO_A_DIMENSION_ROW <= rows[largest] else None
 
 
 def all_rows(ref: TableRef, statistics: Statistics) -> int:

@@ -38,7 +38,7 @@ def aggregate_facts_first(analysis: Analysis, binder: Binder, statistics: Statis
         return False
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
-        star = star_of(analysis, select) if is_relation(select) else None
+        star = star_of(analysis, select, statistics) if is_relation(select) else None
         if star is None or all_rows(star.facts, statistics) < LEAST_ROWS:
             continue
         uses = uses_of(analysis, select, star, binder)
@@ -87,6 +87,9 @@ def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
 
 
 def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, statistics: Statistics) -> bool:
+    # What filters leave of the facts is only guessed. If that is far less, a large dimension leaves a group per row.
+    if star.filters and any(not dimension.ref.table.is_reference for dimension in late):
+        return False
     # A foreign key has no more values than its dimension has keys.
     foreign = {dimension.foreign_key.name.lower() for dimension in late}
     own = [column for column in keys[star.facts] if column.name.lower() not in foreign]

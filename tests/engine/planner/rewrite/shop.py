@@ -25,6 +25,10 @@ _TABLES = {
         "SELECT (range % 10)::BIGINT AS item_id, 'kind ' || nullif(range % 4, 3) AS kind, 'item ' || range AS name,"
         " (range % 5)::INTEGER AS size FROM range(12)",
     ),
+    "makers": (
+        "SHARD BY HASH (maker_id)",
+        "SELECT (range % 10)::BIGINT AS maker_id, 'land ' || nullif(range % 4, 3) AS land FROM range(12)",
+    ),
     "days": (
         "REFERENCE",
         "SELECT range::INTEGER AS day_id, (range // 7)::INTEGER AS week, 'day ' || range % 7 AS weekday"

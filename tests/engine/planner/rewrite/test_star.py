@@ -16,8 +16,9 @@ def star():
 
 
 def found_in(star, source):
-    analysis = analyse(f"SELECT 1 FROM {source}", star.session.context.gateway.catalog)
-    return star_of(analysis, analysis.root)
+    gateway = star.session.context.gateway
+    analysis = analyse(f"SELECT 1 FROM {source}", gateway.catalog)
+    return star_of(analysis, analysis.root, gateway.statistics)
 
 
 def size(star, source):
@@ -28,6 +29,11 @@ def size(star, source):
 
 def test_only_the_days_count_that_the_facts_have(star):
     assert size(star, "sales JOIN days ON day = day_id WHERE day_id < 5") == Size(rows=1000, groups=5)
+
+
+def test_the_largest_sharded_table_is_the_fact_table(star):
+    found = found_in(star, "makers JOIN sales ON item = maker_id")
+    assert (found.facts.name, [one.ref.name for one in found.dimensions]) == ("sales", ["makers"])
 
 
 def test_a_condition_that_fails_ends_no_transaction(star):

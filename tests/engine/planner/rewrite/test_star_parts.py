@@ -30,6 +30,10 @@ REWRITTEN = {
         "SELECT kind, sum(paid), count(*), count(pieces), min(paid), max(day), avg(pieces), avg(paid)"
         f" {ITEMS} GROUP BY kind"
     ),
+    "a sharded dimension": (
+        "SELECT land, sum(paid), count(*), avg(pieces) FROM makers, sales WHERE item = maker_id GROUP BY land"
+    ),
+    "distinct rows of a sharded dimension": "SELECT DISTINCT land, shop FROM sales JOIN makers ON item = maker_id",
     "a rollup": f"SELECT kind, name, grouping(kind, name), avg(paid) AS a {ITEMS} GROUP BY ROLLUP (kind, name)",
     "a rollup of no rows": (
         f"SELECT kind, count(*), sum(paid) {ITEMS} AND sale % 7 <> pieces GROUP BY ROLLUP (kind)"
@@ -75,6 +79,9 @@ LEFT_ALONE = {
     "few rows": (
         "SELECT kind, sum(paid) FROM sales, items, days WHERE item = item_id AND day = day_id AND weekday"
         " = 'never' GROUP BY kind"
+    ),
+    "filtered facts and a sharded dimension": (
+        "SELECT land, sum(paid) FROM sales, makers WHERE item = maker_id AND pieces > 0 GROUP BY land"
     ),
     "numbers only": f"SELECT week, sum(paid) {DAYS} GROUP BY week",
     "a filtered dimension names the groups": f"SELECT kind, sum(paid) {ITEMS} AND size > 0 GROUP BY kind",

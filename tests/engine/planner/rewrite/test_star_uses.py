@@ -24,7 +24,7 @@ def uses(star, sql):
     context = star.session.context
     analysis = analyse(sql, context.gateway.catalog)
     select = next(one for one in analysis.root.find_all(exp.Select) if one.args.get("joins"))
-    return uses_of(analysis, select, star_of(analysis, select), context.binder)
+    return uses_of(analysis, select, star_of(analysis, select, context.gateway.statistics), context.binder)
 
 
 def test_the_columns_of_gates_are_needed_above_and_those_of_arguments_are_not(star):
