@@ -11,7 +11,7 @@ from ...storage import duck
 from ..context import Context
 
 PLANNED = "/* planned */ "
-"""Before a query that is to run as it is: it reads moved rows, or is not likely to come again."""
+"""Before a query that runs as it is over the group's shards. Planning it again was measured to gain nothing."""
 MOVED_ROWS = "/* moved rows */ "
 """Before a CREATE TEMP TABLE in a transaction that only reads, and that ends with ROLLBACK."""
 

@@ -41,7 +41,6 @@ from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
 from .channel import Channel
 from .forms import Forms, form_of
-from .fragments import PLANNED
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -374,8 +373,7 @@ class Streams:
     def _rows(self, fragment: Fragment, shard: int, select: str) -> Generator[pa.RecordBatch | None]:
         """The rows of a fragment on one shard, wherever it is read; None now and then while there are none."""
         place, text = fragment.place(shard), self._sql(fragment, shard)
-        mark = PLANNED if text.startswith(PLANNED) else ""
-        sql, parameters = f"{mark}SELECT {select} FROM ({text})", parameters_in(text, self._parameters)
+        sql, parameters = f"SELECT {select} FROM ({text})", parameters_in(text, self._parameters)
 
         def here() -> Generator[pa.RecordBatch]:
             with self._reader(place) as connection:

@@ -65,12 +65,6 @@ class MovedRows:
         """What a group runs for a fragment, once it was brought what that needs."""
         return fragment.sql(_name, lambda move: self._tables[move.name], shard)
 
-    def marked(self, fragment: Fragment, sql: str) -> str:
-        """A query over the text of a fragment, which the group plans itself only if that pays."""
-        import os
-        if os.environ.get("ALLV"): return PLANNED + sql
-        return PLANNED + sql if fragment.moves() or not self._planned.is_kept else sql
-
     def bring(self, fragment: Fragment) -> None:
         """Bring the groups of a fragment all that it needs of others. Raises errors.Error."""
         for move in fragment.moves():
@@ -135,7 +129,7 @@ class MovedRows:
         copies = 1 if is_dealt else len(readers)
 
         def offer(group: str) -> Offer:
-            sql = self.marked(move.source, self._leaving(move, columns, sources[group]))
+            sql = PLANNED + self._leaving(move, columns, sources[group])
             with work(move.source.name, sources[group]) as done:
                 session = self._sessions.exchanging(group)
                 made = session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)

@@ -46,14 +46,13 @@ _MARK = "OVER GROUPS "
 class GroupPlan:
     """A plan whose shards are groups. groups: by the places of its tables. reads_here: whether it reads others, too.
 
-    forms: what is known of its fragments. is_kept: it was found in the cache, so its texts are likely to come again.
+    forms: what is known of its fragments.
     """
 
     plan: Plan
     groups: Sequence[str]
     reads_here: bool
     forms: Forms
-    is_kept: bool = False
 
     def group_of(self, place: int) -> str:
         """Who reads at a place: a group, or nobody else than this database (empty).
@@ -96,7 +95,7 @@ def plan_over(
     key = None if is_explained else _key(context, tables, sql, parameters)
     sizes, plan = known.get(key, ((), None))
     if plan is not None and sizes == Samples(context, sessions, groups, _tables_of(plan)).size_classes():
-        return replace(_over(context, sessions, plan, groups), is_kept=True)
+        return _over(context, sessions, plan, groups)
     if (plan := _routed(context, tables, groups, sql, parameters)) is not None:
         return _over(context, sessions, plan, groups)
     catalog = planned_over(context.gateway.catalog, groups, with_others=True)
