@@ -42,6 +42,7 @@ from ..types import Column, Parameters
 from . import settings
 from .changing.temporary import note_temporaries
 from .context import Context
+from .reading.fragments import is_planned
 
 _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
 
@@ -71,7 +72,9 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
         case EndPrepared(name, commits):
             return _end_prepared(context, name, commits=commits)
         case HoldCommits(duration_ms):
-            return _hold_commits(context, duration_ms / 1000)
+            return _hold_commits(
+                context, duration_ms / 1000, is_for_fragments=is_planned(context, statement.written)
+            )
         case HoldSnapshot(is_on):
             return _hold_snapshot(context, is_on=is_on)
 
@@ -268,7 +271,7 @@ def _open_transaction(context: Context, verb: str) -> Transaction:
     return transaction
 
 
-def _hold_commits(context: Context, duration_s: float) -> Result:
+def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool) -> Result:
     """HOLD COMMITS: begin a transaction that sees the database as it stays until the hold ends.
 
     It tells which transactions are prepared: they may end at any time. When they are let go, it tells whether all
@@ -298,7 +301,10 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
     )  # Before it looks: one that ends now is in both rather than in none.
     begun = transactions.begin(Isolation.REPEATABLE_READ, read_only=transactions.default_read_only)
     begun.left_out = frozenset()  # This is its moment, whatever groups there are.
-    transactions.snapshots.start_statement()
+    if is_for_fragments:
+        transactions.snapshots.hold_for_gateway(begun)
+    else:
+        transactions.snapshots.start_statement()
     return Result((Column("prepared", "VARCHAR"),), "HOLD COMMITS", rows=[(name,) for name in names])
 
 

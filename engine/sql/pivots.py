@@ -43,10 +43,8 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
         return sql[lexemes[start].start : lexemes[end - 1].end]
 
     level = list(_level(lexemes, pivot))
-    if (
-        pivot
-        and lexemes[pivot - 1].text not in ("(", ")")
-        or not any(lexemes[at].upper == "ON" for at in level)
+    if (pivot and lexemes[pivot - 1].text not in ("(", ")")) or not any(
+        lexemes[at].upper == "ON" for at in level
     ):
         return None  # It is the PIVOT of standard SQL, which always has its values.
     behind = (matching_parenthesis(lexemes, level[-1]) if lexemes[level[-1]].text == "(" else None) or level[

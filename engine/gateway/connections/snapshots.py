@@ -19,7 +19,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD
-from ...errors import Error, SerializationError
+from ...errors import Error, SerializationError, invariant
 from ...shards.looking import look
 from ...sql.isolation import Isolation
 from ...storage import duck
@@ -76,6 +76,10 @@ class SessionSnapshots:
             self._hold(transaction)
         else:
             self.refresh(transaction, None, touched)
+
+    def hold_for_gateway(self, transaction: Transaction) -> None:
+        """Take the snapshot of a transaction that will read at the gateway alone, which is a fraction of the work."""
+        self._hold(transaction, is_gateway_only=True)
 
     def hold_now(self, transaction: Transaction) -> None:
         """Have the queries that follow see what is committed now, and the transaction's own. Raises errors.Error.
@@ -144,6 +148,9 @@ class SessionSnapshots:
     def on_shard(self, number: int) -> duck.Connection:
         """The connection on which a query that needs only this shard sees what the transaction may see."""
         self.start_statement((number,))
+        invariant(
+            self._held != [self._connections.gateway], "a snapshot of the gateway is read at the gateway"
+        )
         return self._connections.shard(number)
 
     def read_together(
@@ -374,15 +381,14 @@ class SessionSnapshots:
         """Whether all statements see the same moment."""
         return bool(self._held) or transaction.isolation is Isolation.REPEATABLE_READ
 
-    def _hold(self, transaction: Transaction) -> None:
+    def _hold(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
         """Take the snapshots of a transaction that reads everything as of one moment, unless it has them."""
         if self._held or transaction.snapshot is not None:
             return
         self.layout = self._shared.layout()
         numbers = sorted(self._shared.stores)
-        unwritten = {
-            number: self._connections.shard(number) for number in numbers if number not in transaction.writers
-        }
+        own = [] if is_gateway_only else [number for number in numbers if number not in transaction.writers]
+        unwritten = {number: self._connections.shard(number) for number in own}
         with self._shared.gate.snapshot() as commits:
             self._held = [self._connections.gateway, *unwritten.values()]
             try:

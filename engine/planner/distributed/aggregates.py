@@ -60,7 +60,7 @@ def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_fi
         merged = _local(
             final, planning.together(partial, node.common_keys, needed, reason, is_final=is_final)
         )
-    return Placed(Extend(merged.node, phases.results), merged.placement)
+    return merged.extended(phases.results)
 
 
 def _local(node: Aggregate, child: Placed) -> Placed:

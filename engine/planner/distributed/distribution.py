@@ -13,9 +13,10 @@ from dataclasses import replace
 
 from ..plan import MoveKind
 from .aggregates import place_aggregate
+from .eager import Eager, eager_of
 from .environment import Environment, Statistics
 from .expressions import Column, Columns, Expr, Trait, arguments_of, op_of, sql_of, substitute, term
-from .joins import place_join
+from .joins import place_inner_joins, place_join
 from .operators import (
     Aggregate,
     Clause,
@@ -121,13 +122,14 @@ class Distribution:
             return self._window(node.child, needed, node.conditions, is_final=is_final).under(node)
         if isinstance(node, Window):
             return self._window(node, wanted, (), is_final=is_final)
+        if isinstance(node, Aggregate) and (eager := eager_of(planning, node)) is not None:
+            return self._over_joins(eager, is_final=is_final)
         child = self._input(node, needed, is_final=is_final)
         match node:
             case Aggregate():
                 return place_aggregate(planning, node, child, is_final=is_final)
             case Extend():
-                pairs = ((value, column) for column, value in node.values.items())
-                return Placed(child.under(node).node, child.placement.with_equal(pairs))
+                return child.extended(node.values)
             case Distinct() if not child.placement.keeps_together(node.keys):
                 reason = "DISTINCT ON compares rows of all groups"
                 child = planning.together(child.under(node), node.keys, needed, reason, is_final=is_final)
@@ -136,6 +138,15 @@ class Distribution:
             case Sort() | Clause(is_local=False) if child.placement.is_partitioned:
                 child = planning.gather(child, needed, "the rows are sorted or sampled as a whole")
         return child.under(node)
+
+    def _over_joins(self, eager: Eager, *, is_final: bool) -> Placed:
+        joined = place_inner_joins(self.planning, eager.join, eager.wanted, eager).extended(eager.keys)
+        if not eager.is_applied:
+            return place_aggregate(self.planning, eager.aggregate, joined, is_final=is_final)
+        second = replace(eager.aggregate, calls=eager.phases.final)
+        return place_aggregate(self.planning, second, joined, is_final=is_final).extended(
+            eager.phases.results
+        )
 
     def _input(self, node: Unary, needed: frozenset[Column], *, is_final: bool) -> Placed:
         child = self._place(node.child, needed, is_final=is_final)

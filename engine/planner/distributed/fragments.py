@@ -163,10 +163,14 @@ class _Cutter:
     def _keep(self, name: str) -> Move:
         source, _ = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
         reason = "several fragments read it"
-        self._kept[name] = Move(_moved(source), MoveKind.MATERIALIZE, source, source.shards, None, reason, 0, 0)
+        self._kept[name] = Move(
+            _moved(source), MoveKind.MATERIALIZE, source, source.shards, None, reason, 0, 0
+        )
         return self._kept[name]
 
-    def _fragment(self, fragment: Exchange | str, top: Node, columns: Sequence[Column]) -> tuple[Fragment, Writer]:
+    def _fragment(
+        self, fragment: Exchange | str, top: Node, columns: Sequence[Column]
+    ) -> tuple[Fragment, Writer]:
         pieces, writer = self._written(fragment, top, columns)
         nodes, estimator, coordinator = self._nodes(fragment), self._estimator, self._environment.group_count
         row = ", ".join(f"{typed_null(column)} AS {writer.label(column)}" for column in columns)

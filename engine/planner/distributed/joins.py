@@ -11,6 +11,7 @@ from itertools import combinations
 
 from ...lazy import dataclass
 from ..plan import MoveKind
+from .eager import Eager
 from .expressions import Column, Expr, Trait, columns_of, compare, is_key, substitute
 from .join_graph import flatten, is_inner_join
 from .operators import (
@@ -28,7 +29,7 @@ from .operators import (
     UnsupportedError,
     filtered,
 )
-from .placement import EXCHANGE_BYTES, Kind, Placed, Placement, Planning, Scheme
+from .placement import EXCHANGE_BYTES, LARGE_BYTES, Kind, Placed, Placement, Planning, Scheme
 from .pruning import in_order
 from .pushdown import transparent_columns
 
@@ -51,7 +52,7 @@ class _Option:
 def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Placed:
     """A join of any kind, and the inner joins that it forms a tree with."""
     if is_inner_join(join):
-        return _place_graph(planning, join, wanted)
+        return place_inner_joins(planning, join, wanted)
     needed = join.needs(wanted)
     left, right = (planning.place(below, needed & below.columns) for below in join.inputs)
     if join.traits & Trait.PINNED:
@@ -64,7 +65,10 @@ def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Pla
     return _with_reduction(planning, join, left, right, wanted)
 
 
-def _place_graph(planning: Planning, join: Join, wanted: frozenset[Column]) -> Placed:
+def place_inner_joins(
+    planning: Planning, join: Join, wanted: frozenset[Column], eager: Eager | None = None
+) -> Placed:
+    """A tree of inner joins. eager: the aggregate above it, whose first phase may be put among them."""
     graph = flatten(join)
     aliases = {column: value for column, value in graph.aliases.items() if column in wanted}
     wanted |= columns_of(aliases.values())
@@ -74,9 +78,8 @@ def _place_graph(planning: Planning, join: Join, wanted: frozenset[Column]) -> P
         own = [one for one in conditions if one.columns <= relation.columns]
         conditions = [one for one in conditions if not one.columns <= relation.columns]
         members.append(planning.place(filtered(relation, own), needed & relation.columns))
-    joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted)
-    placement = joined.placement.with_equal((value, column) for column, value in aliases.items())
-    return Placed(Extend(joined.node, aliases), placement)
+    joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
+    return joined.extended(aliases)
 
 
 def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[Placed, Placed, Join]]:
@@ -103,10 +106,14 @@ def _colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed | No
 
 
 def _ordered(
-    planning: Planning, members: list[Placed], conditions: Sequence[Expr], wanted: frozenset[Column]
+    planning: Planning,
+    members: list[Placed],
+    conditions: Sequence[Expr],
+    wanted: frozenset[Column],
+    eager: Eager | None,
 ) -> Placed:
     """All members joined, the cheapest pair first."""
-    ranks: dict[tuple[Placed, Placed], tuple[bool, float]] = {}
+    ranks: dict[tuple[Placed, Placed], tuple[bool, float, float]] = {}
 
     def still_needed(join: Join) -> frozenset[Column]:
         return wanted | columns_of(one for one in conditions if one not in join.conditions)
@@ -117,6 +124,12 @@ def _ordered(
             if (left, right) not in ranks:
                 ranks[left, right] = _rank(planning, join, left, right, still_needed(join))
         left, right, join = min(pairs, key=lambda pair: ranks[pair[:2]])
+        larger = max(left, right, key=lambda one: planning.estimator.rows(one.node))
+        keeps_rows = planning.estimator.rows(join) > _SELECTIVE * planning.estimator.rows(larger.node)
+        is_dear = keeps_rows and ranks[left, right][2] > LARGE_BYTES
+        if eager and is_dear and (aggregated := eager.applied(planning, larger, columns_of(conditions))):
+            members, wanted = [aggregated if one is larger else one for one in members], eager.wanted
+            continue
         if planning.cost(left.exchanges) > planning.cost(right.exchanges):
             left, right, join = right, left, join.with_inputs([right.node, left.node])
         joined = _with_reduction(planning, join, left, right, still_needed(join))
@@ -127,8 +140,8 @@ def _ordered(
 
 def _rank(
     planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
-) -> tuple[bool, float]:
-    """Whether a join should wait until all rows have moved; and what it moves now, or adds to later moves."""
+) -> tuple[bool, float, float]:
+    """Whether a join should wait until all rows have moved; what it moves with what it adds to later moves; the first."""
     estimator, cost = planning.estimator, _cheapest(planning, join, left, right, wanted).cost
     larger = max(left, right, key=lambda one: estimator.rows(one.node))
     share = estimator.rows(join) / estimator.rows(larger.node)
@@ -136,8 +149,8 @@ def _rank(
     growth = max(0.0, estimator.bytes(join, wanted) - before)
     replicated = [one.placement.kind is Kind.REPLICATED for one in (left, right)]
     if not cost and replicated[0] == replicated[1] and share < 1 / _SELECTIVE:
-        return False, 0.0
-    return not cost and any(replicated) and growth > 0 and share > _SELECTIVE, cost + growth
+        return False, 0.0, 0.0
+    return not cost and any(replicated) and growth > 0 and share > _SELECTIVE, cost + growth, cost
 
 
 def _with_reduction(

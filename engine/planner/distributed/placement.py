@@ -29,7 +29,7 @@ from .expressions import (
     term,
     uncast,
 )
-from .operators import Exchange, Filter, Node, Reference, UnsupportedError
+from .operators import Exchange, Extend, Filter, Node, Reference, UnsupportedError
 from .pruning import in_order
 
 COORDINATOR = -1
@@ -160,6 +160,11 @@ class Placed:
     def under(self, operator: Node) -> Placed:
         """An operator with this as its input, at the same places."""
         return Placed(operator.with_inputs([self.node]), self.placement)
+
+    def extended(self, values: Mapping[Column, Expr]) -> Placed:
+        """The same with more columns."""
+        placement = self.placement.with_equal((value, column) for column, value in values.items())
+        return Placed(Extend(self.node, values), placement)
 
 
 @dataclass(slots=True)

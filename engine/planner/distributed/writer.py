@@ -79,7 +79,9 @@ class Writer:
     name_of: what a table, an exchange or a CTE is called in them; and the columns of the latter two, in their order.
     """
 
-    def __init__(self, name_of: Callable[[Scan | Exchange | Reference], tuple[str, Sequence[Column]]]) -> None:
+    def __init__(
+        self, name_of: Callable[[Scan | Exchange | Reference], tuple[str, Sequence[Column]]]
+    ) -> None:
         self._name_of = name_of
         self._aliases = 0
         self._labels: dict[Column, str] = {}

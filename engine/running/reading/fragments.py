@@ -1,6 +1,6 @@
 """Statements that a coordinator has generated for a group, which need less work there than a user's.
 
-They begin with a comment, which nodes of earlier versions ignore.
+They have a comment behind their first word, which nodes of earlier versions ignore.
 """
 
 from __future__ import annotations
@@ -10,10 +10,20 @@ from ...sql.isolation import Isolation
 from ...storage import duck
 from ..context import Context
 
-PLANNED = "/* planned */ "
-"""Before a query that runs as it is over the group's shards. Planning it again was measured to gain nothing."""
-MOVED_ROWS = "/* moved rows */ "
-"""Before a CREATE TEMP TABLE in a transaction that only reads, and that ends with ROLLBACK."""
+_PLANNED = " /* planned */"
+_MARKED = (f"SELECT{_PLANNED}", f"HOLD{_PLANNED}")
+MOVED_ROWS = "CREATE /* moved rows */"
+"""Begins a CREATE TEMP TABLE in a transaction that only reads, and that ends with ROLLBACK."""
+
+
+def as_planned(sql: str) -> str:
+    """A SELECT that is to run as it is over the group's shards, or a HOLD COMMITS that only such queries follow."""
+    return sql.replace(" ", f"{_PLANNED} ", 1)
+
+
+def is_planned(context: Context, sql: str) -> bool:
+    """Whether a coordinator has marked a statement with `as_planned`."""
+    return sql.startswith(_MARKED) and bool(context.client.node)
 
 
 def keep_moved_rows(context: Context, sql: str) -> Result | None:

@@ -24,7 +24,7 @@ from ...system_tables.filling import fill_system_tables
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
-from .fragments import PLANNED
+from .fragments import is_planned
 from .learning import learn_from_run
 from .memory import run_in_room
 from .own_rows import seeing_own
@@ -235,6 +235,8 @@ def _start_over(
 
 def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Run a statement of a shape that is known to need one shard only; None if it is not known."""
+    if is_planned(context, sql):
+        return None
     shard = known_shard(context, sql, parameters)
     transaction = context.connections.transactions.explicit
     if shard is not None and transaction is not None:
@@ -348,8 +350,10 @@ def _planned(
     from ...planner.gather import over_views
     from ...planner.planner import Planned, plan_query
 
-    if context.client.node and sql.startswith(PLANNED):
-        return Planned(over_views(sql, context.gateway.catalog.version, "its coordinator has planned it"), sql, None)
+    if is_planned(context, sql):
+        return Planned(
+            over_views(sql, context.gateway.catalog.version, "its coordinator has planned it"), sql, None
+        )
     allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers
     if context.has_own_macros or context.gateway.calls_macro(sql):
         # A shard does not know the session's own, and has only its own rows to give to others.

@@ -23,6 +23,7 @@ from ...forwarding.at_primary import labelled, unknown_outcome
 from ...forwarding.repeated_settings import Setting, settings, statement
 from ...holding import is_refusal
 from ...reading.forms import KnownForms
+from ...reading.fragments import as_planned
 from .home import open_beside
 from .outdated import ConfirmedVersions, PlannedTables, confirm
 
@@ -57,6 +58,7 @@ class GroupSessions:
         self._context = context
         self._groups = groups
         self._node = node
+        self._is_lent = lender is not None
         self._at: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
@@ -299,9 +301,8 @@ class GroupSessions:
         It takes the place of an open one. Gives the names of what is prepared there. Raises errors.Error.
         """
         self.roll_back([group])
-        held = self.execute(
-            group, f"HOLD COMMITS FOR {duration_ms} MILLISECONDS", is_harmless=True
-        ).fetchall()
+        sql = f"HOLD COMMITS FOR {duration_ms} MILLISECONDS"
+        held = self.execute(group, as_planned(sql) if self._is_lent else sql, is_harmless=True).fetchall()
         self._begun.add(group)
         return [str(row[0]) for row in held]
 

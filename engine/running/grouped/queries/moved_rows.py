@@ -22,7 +22,7 @@ from ....storage.rows import HANDED_IN, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ...changing.staged import arrow_moves
 from ...reading.forms import form_of
-from ...reading.fragments import MOVED_ROWS, PLANNED
+from ...reading.fragments import MOVED_ROWS, as_planned
 from ..connections.at_once import at_once
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ class MovedRows:
         *,
         is_lent: bool,
     ) -> None:
-        self._create = f"{MOVED_ROWS if is_lent else ''}CREATE OR REPLACE TEMP TABLE"
+        self._create = f"{MOVED_ROWS if is_lent else 'CREATE'} OR REPLACE TEMP TABLE"
         self._context = context
         self._sessions = sessions
         self._planned = planned
@@ -129,7 +129,7 @@ class MovedRows:
         copies = 1 if is_dealt else len(readers)
 
         def offer(group: str) -> Offer:
-            sql = PLANNED + self._leaving(move, columns, sources[group])
+            sql = as_planned(self._leaving(move, columns, sources[group]))
             with work(move.source.name, sources[group]) as done:
                 session = self._sessions.exchanging(group)
                 made = session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)

@@ -31,7 +31,7 @@ from ....types import Parameters
 from ...context import Context
 from ...holding import is_refusal
 from ...reading import streamed
-from ...reading.fragments import PLANNED
+from ...reading.fragments import as_planned
 from ...reading.learning import learn_from_run
 from ..connections import replicas
 from ..connections.answers import arrow_wanted
@@ -131,7 +131,7 @@ class GroupReads:
         group = self.node_of(shard)
         reader = self._sessions.reader(group)
         try:
-            with closing(reader.execute(group, PLANNED + sql, parameters, arrow=exactly)) as result:
+            with closing(reader.execute(group, as_planned(sql), parameters, arrow=exactly)) as result:
                 yield from result.batches()
         except Error as error:
             raise _as_told(error) from None
