@@ -8,6 +8,7 @@ Leaves to others: measuring (`running/reading/profile.py`, `gateway/recording.py
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from .costs import Cost, Costs
@@ -58,8 +59,9 @@ def explain(
         if costs is not None and costs.merge is not None:
             lines.append(f"  merged: {_cost(costs.merge)}")
         fragments = plan.fragments()
+        shown: set[str] = set()
         for number, fragment in enumerate(fragments, start=1):
-            lines += _fragment_lines(fragment, number == len(fragments), "", node_of, costs)
+            lines += _fragment_lines(fragment, number == len(fragments), "", node_of, costs, shown)
     return lines
 
 
@@ -102,7 +104,10 @@ def values_of(
         if costs is not None and costs.merge is not None:
             merge |= _cost_values(costs.merge)
         values["merge"] = merge
-        values["fragments"] = [_fragment_values(fragment, node_of, costs) for fragment in plan.fragments()]
+        shown: set[str] = set()
+        values["fragments"] = [
+            _fragment_values(fragment, node_of, costs, shown) for fragment in plan.fragments()
+        ]
     return values
 
 
@@ -159,7 +164,7 @@ def _table_lines(routes: Sequence[TableRoute], indent: str) -> list[str]:
 
 
 def _fragment_lines(
-    fragment: Fragment, last: bool, indent: str, node_of: NodeOf, costs: Costs | None
+    fragment: Fragment, last: bool, indent: str, node_of: NodeOf, costs: Costs | None, shown: set[str]
 ) -> list[str]:
     branch, stem = ("└─ ", "   ") if last else ("├─ ", "│  ")
     lines = [f"{indent}{branch}{fragment.name}: on {_numbers(fragment.shards)} ({fragment.reason})"]
@@ -171,12 +176,18 @@ def _fragment_lines(
     lines += _shard_lines(fragment, inner, node_of, costs)
     moves = fragment.moves()
     for number, move in enumerate(moves, start=1):
-        lines += _move_lines(move, number == len(moves), inner, node_of, costs)
+        lines += _move_lines(move, number == len(moves), inner, node_of, costs, shown)
     return lines
 
 
-def _move_lines(move: Move, last: bool, indent: str, node_of: NodeOf, costs: Costs | None) -> list[str]:
+def _move_lines(
+    move: Move, last: bool, indent: str, node_of: NodeOf, costs: Costs | None, shown: set[str]
+) -> list[str]:
+    """shown: the names of the moves that have their lines already."""
     branch, stem = ("└─ ", "   ") if last else ("├─ ", "│  ")
+    if move.name in shown:
+        return [f"{indent}{branch}{move.name}: see above"]
+    shown.add(move.name)
     lines = [f"{indent}{branch}{move.describe()}"]
     inner = f"{indent}{stem}  "
     lines += _block("sql", move.source.sql(lambda table: table.name), inner)
@@ -184,7 +195,7 @@ def _move_lines(move: Move, last: bool, indent: str, node_of: NodeOf, costs: Cos
     lines += _shard_lines(move.source, inner, node_of, costs)
     deeper = move.source.moves()
     for number, other in enumerate(deeper, start=1):
-        lines += _move_lines(other, number == len(deeper), inner, node_of, costs)
+        lines += _move_lines(other, number == len(deeper), inner, node_of, costs, shown)
     return lines
 
 
@@ -203,7 +214,7 @@ def _shard_lines(fragment: Fragment, indent: str, node_of: NodeOf, costs: Costs 
     return lines
 
 
-def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None) -> Values:
+def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None, shown: set[str]) -> Values:
     values: Values = {
         "name": fragment.name,
         "reason": fragment.reason,
@@ -225,11 +236,15 @@ def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None) -
     if together:
         values["counted_with"] = [name for name in together if name != fragment.name]
     if fragment.moves():
-        values["moves"] = [_move_values(move, node_of, costs) for move in fragment.moves()]
+        values["moves"] = [_move_values(move, node_of, costs, shown) for move in fragment.moves()]
     return values
 
 
-def _move_values(move: Move, node_of: NodeOf, costs: Costs | None) -> Values:
+def _move_values(move: Move, node_of: NodeOf, costs: Costs | None, shown: set[str]) -> Values:
+    source = move.source
+    if move.name in shown:  # What it reads is told once.
+        source = replace(source, pieces=(source.sql(lambda table: table.name),))
+    shown.add(move.name)
     return {
         "name": move.name,
         "kind": str(move.kind),
@@ -237,7 +252,7 @@ def _move_values(move: Move, node_of: NodeOf, costs: Costs | None) -> Values:
         "to_shards": list(move.destinations),
         "estimated_rows": move.rows,
         "estimated_bytes": move.bytes,
-        "source": _fragment_values(move.source, node_of, costs),
+        "source": _fragment_values(source, node_of, costs, shown),
     }
 
 

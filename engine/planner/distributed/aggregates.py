@@ -10,8 +10,8 @@ from dataclasses import field, replace
 
 from ...lazy import dataclass
 from ..mergeable import BY_VALUE, HOLISTIC, IDEMPOTENT, MEANS, ORDERLESS, average, has_count, restored_state
-from .expressions import Column, Expr, cast, is_key, over_nulls, term
-from .operators import Aggregate, Call, Extend, Node
+from .expressions import NOT_DISTINCT, Column, Expr, cast, compare, is_key, over_nulls, term
+from .operators import Aggregate, Call, Extend, Join, JoinKind, Node
 from .placement import Placed, Placement, Planning, Scheme
 
 _FEW_GROUPS = 100
@@ -84,6 +84,38 @@ def _distinct_key(
     return key if planning.estimator.distinct(partial.node, node.keys) < _FEW_GROUPS else None
 
 
+def by_distinct_argument(planning: Planning, node: Aggregate, child: Placed) -> Node | None:
+    """An aggregate with several DISTINCT arguments as a join of one aggregate for each; None if that gains nothing.
+
+    Together they would move every combination of their values, which may be every row.
+    """
+    parts: dict[tuple[Expr, ...], dict[Column, Call]] = {}
+    for column, call in node.calls.items():
+        if _needs_distinct_values(call):
+            parts.setdefault(call.arguments, {})[column] = call
+    if len(parts) < 2 or node.sets or child.exchanges or child.placement.keeps_together(node.keys):
+        return None
+    can_repeat = not node.traits and all(one.is_deterministic for one in node.child.walk())
+    if not can_repeat or any(key.collation for key in node.keys):
+        return None
+    if not planning.is_large(child.node, node.needs(frozenset()), is_final=False):
+        return None
+    _, *others = parts.values()
+    first = {column: call for column, call in node.calls.items() if all(column not in one for one in others)}
+    joined: Node = replace(node, calls=first)
+    for calls in others:
+        keys: dict[Column, Expr] = {planning.columns.like(key): key for key in node.keys}
+        conditions = tuple(compare(key, NOT_DISTINCT, copy) for copy, key in keys.items())
+        joined = Join(
+            JoinKind.INNER, joined, Aggregate(Extend(node.child, keys), tuple(keys), calls), conditions
+        )
+    return joined
+
+
+def _needs_distinct_values(call: Call) -> bool:
+    return call.is_distinct and call.name not in IDEMPOTENT
+
+
 def _is_additive(call: Call) -> bool:
     """Whether it can be merged from parts that have no value in common."""
     return call.name in ("count", "sum") and not call.order and not call.suffix
@@ -91,12 +123,17 @@ def _is_additive(call: Call) -> bool:
 
 def split(planning: Planning, node: Aggregate, placement: Placement | None) -> Phases | None:
     """The two phases of an aggregate; None if a call needs all rows. placement: of the rows of the first phase."""
-    phases = Phases()
+    phases, distinct = Phases(), list(filter(_needs_distinct_values, node.calls.values()))
+    # All or none: grouping by the argument of one call would put a value of another into several partial results.
+    are_disjoint = (
+        placement is not None
+        and not node.sets
+        and all(_is_additive(call) and placement.keeps_together(call.arguments) for call in distinct)
+    )
     for column, call in node.calls.items():
-        is_apart = placement is not None and not node.sets and placement.keeps_together(call.arguments)
         if call.name == "grouping":
             phases.final[column] = call
-        elif call.is_distinct and call.name not in IDEMPOTENT and not (is_apart and _is_additive(call)):
+        elif _needs_distinct_values(call) and not are_disjoint:
             if not _defer(planning, column, call, phases):
                 return None
         elif not _merge(planning, node, column, call, phases):
@@ -112,13 +149,15 @@ def _defer(planning: Planning, column: Column, call: Call, phases: Phases) -> bo
         return False  # The filter may be there to keep an argument from failing.
 
     def kept(value: Expr) -> Expr:
-        if value.columns and value not in phases.inputs:
+        if value not in phases.inputs:  # A constant too: without keys, no rows would give one partial row.
             typed = value if isinstance(value, Column) else _typed(planning, value)
             phases.inputs[value] = typed
-        return phases.inputs.get(value, value)
+        return phases.inputs[value]
 
     condition = None if call.condition is None else kept(call.condition)
-    phases.final[column] = replace(call, arguments=tuple(map(kept, call.arguments)), condition=condition)
+    # Further arguments, such as a separator or a quantile, may have to be constants.
+    arguments = tuple(kept(one) if one.columns or not at else one for at, one in enumerate(call.arguments))
+    phases.final[column] = replace(call, arguments=arguments, condition=condition)
     return True
 
 

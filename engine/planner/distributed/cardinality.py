@@ -175,7 +175,7 @@ class Estimator:
             for key in node.keys:
                 if wanted <= {uncast(key.left), uncast(key.right)}:
                     return min(self.distinct(node.left, [key.left]), self.distinct(node.right, [key.right]))
-        return prod(counts) * 2 ** len(own)
+        return prod(counts) * (1 << len(own))
 
     def _is_small(self, scan: Scan) -> bool:
         return self.rows(scan) <= _SMALL_TABLE_ROWS
@@ -202,9 +202,11 @@ def _writer(scan: Scan) -> Callable[[Expr], str]:
 
 def _on_table(node: Filter) -> tuple[Scan, str] | None:
     """The table that a filter is applied to, and its condition as SQL; None if it is applied to anything else."""
-    below, condition = node.child, connect("AND", node.conditions)
+    below = node.child
+    condition: Expr = connect("AND", node.conditions)
     while isinstance(below, Extend):
-        below, condition = below.child, substitute(condition, below.values)
+        condition = substitute(condition, below.values)
+        below = below.child
     if not isinstance(below, Scan) or condition.traits & Trait.VOLATILE:
         return None
     return below, _writer(below)(condition)

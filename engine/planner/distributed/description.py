@@ -55,6 +55,8 @@ def hint(exchange: Exchange, nodes: Sequence[Node], estimator: Estimator) -> str
     """Advice, if an exchange moves about every row of a large table. nodes: those of its fragment."""
     scans = [node for node in nodes if isinstance(node, Scan)]
     scan = max(scans, key=estimator.rows, default=None)
+    if any(isinstance(node, Aggregate) for node in nodes):
+        return None  # Its rows are not those of one table.
     if scan is None or not _LARGE_TABLE_ROWS <= estimator.rows(scan) <= estimator.rows(exchange) / _WHOLE:
         return None
     used: frozenset[Column] = frozenset() if exchange.destination is None else exchange.destination.columns

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from ..plan import MoveKind
-from .aggregates import place_aggregate
+from .aggregates import by_distinct_argument, place_aggregate
 from .eager import Eager, eager_of
 from .environment import Environment, Statistics
 from .expressions import Column, Columns, Expr, Trait, arguments_of, op_of, sql_of, substitute, term
@@ -127,7 +127,7 @@ class Distribution:
         child = self._input(node, needed, is_final=is_final)
         match node:
             case Aggregate():
-                return place_aggregate(planning, node, child, is_final=is_final)
+                return self._aggregate(node, child, wanted, is_final=is_final)
             case Extend():
                 return child.extended(node.values)
             case Distinct() if not child.placement.keeps_together(node.keys):
@@ -138,6 +138,13 @@ class Distribution:
             case Sort() | Clause(is_local=False) if child.placement.is_partitioned:
                 child = planning.gather(child, needed, "the rows are sorted or sampled as a whole")
         return child.under(node)
+
+    def _aggregate(
+        self, node: Aggregate, child: Placed, wanted: frozenset[Column], *, is_final: bool
+    ) -> Placed:
+        if (joined := by_distinct_argument(self.planning, node, child)) is not None:
+            return self._place(joined, wanted)
+        return place_aggregate(self.planning, node, child, is_final=is_final)
 
     def _over_joins(self, eager: Eager, *, is_final: bool) -> Placed:
         joined = place_inner_joins(self.planning, eager.join, eager.wanted, eager).extended(eager.keys)

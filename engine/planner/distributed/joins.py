@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations
+from typing import NamedTuple
 
 from ...lazy import dataclass
 from ..plan import MoveKind
@@ -46,6 +47,18 @@ class _Option:
     """A way to make a join. cost: of the exchanges that it adds."""
 
     placed: Placed
+    cost: float
+
+
+class _Rank(NamedTuple):
+    """Orders the joins that can come next.
+
+    can_wait: it only adds columns, and costs nothing after all rows have moved. total: its cost, and the bytes that it
+    adds to later exchanges.
+    """
+
+    can_wait: bool
+    total: float
     cost: float
 
 
@@ -113,7 +126,7 @@ def _ordered(
     eager: Eager | None,
 ) -> Placed:
     """All members joined, the cheapest pair first."""
-    ranks: dict[tuple[Placed, Placed], tuple[bool, float, float]] = {}
+    ranks: dict[tuple[Placed, Placed], _Rank] = {}
 
     def still_needed(join: Join) -> frozenset[Column]:
         return wanted | columns_of(one for one in conditions if one not in join.conditions)
@@ -126,8 +139,8 @@ def _ordered(
         left, right, join = min(pairs, key=lambda pair: ranks[pair[:2]])
         larger = max(left, right, key=lambda one: planning.estimator.rows(one.node))
         keeps_rows = planning.estimator.rows(join) > _SELECTIVE * planning.estimator.rows(larger.node)
-        is_dear = keeps_rows and ranks[left, right][2] > LARGE_BYTES
-        if eager and is_dear and (aggregated := eager.applied(planning, larger, columns_of(conditions))):
+        is_costly = keeps_rows and ranks[left, right].cost > LARGE_BYTES
+        if eager and is_costly and (aggregated := eager.applied(planning, larger, columns_of(conditions))):
             members, wanted = [aggregated if one is larger else one for one in members], eager.wanted
             continue
         if planning.cost(left.exchanges) > planning.cost(right.exchanges):
@@ -138,10 +151,7 @@ def _ordered(
     return members[0]
 
 
-def _rank(
-    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
-) -> tuple[bool, float, float]:
-    """Whether a join should wait until all rows have moved; what it moves with what it adds to later moves; the first."""
+def _rank(planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]) -> _Rank:
     estimator, cost = planning.estimator, _cheapest(planning, join, left, right, wanted).cost
     larger = max(left, right, key=lambda one: estimator.rows(one.node))
     share = estimator.rows(join) / estimator.rows(larger.node)
@@ -149,8 +159,9 @@ def _rank(
     growth = max(0.0, estimator.bytes(join, wanted) - before)
     replicated = [one.placement.kind is Kind.REPLICATED for one in (left, right)]
     if not cost and replicated[0] == replicated[1] and share < 1 / _SELECTIVE:
-        return False, 0.0, 0.0
-    return not cost and any(replicated) and growth > 0 and share > _SELECTIVE, cost + growth, cost
+        return _Rank(False, 0.0, 0.0)
+    can_wait = not cost and any(replicated) and growth > 0 and share > _SELECTIVE
+    return _Rank(can_wait, cost + growth, cost)
 
 
 def _with_reduction(

@@ -385,7 +385,7 @@ class Join(Node):
     def inputs(self) -> tuple[Node, ...]:
         return (self.left, self.right)
 
-    def with_inputs(self, inputs: Sequence[Node]) -> Node:
+    def with_inputs(self, inputs: Sequence[Node]) -> Join:
         return replace(self, left=inputs[0], right=inputs[1])
 
     @property

@@ -36,9 +36,9 @@ COORDINATOR = -1
 THIS_PLACE = "\0place\0"
 """Stands in SQL for the number of the place that evaluates it."""
 
-EXCHANGE_BYTES = 100_000
+EXCHANGE_BYTES = 500_000
 """The round trips of an exchange take about as long as moving this many bytes."""
-LARGE_BYTES = 1 << 20
+LARGE_BYTES = 2 << 20
 """More than this is worth a shuffle, so that the groups work on it in parallel."""
 LARGE_FINAL_BYTES = 16 << 20
 """The same where the rows would otherwise stream to the coordinator, which saves a step."""

@@ -63,7 +63,7 @@ def _predicate(condition: Expr, column: Expr, key: KeyColumn, environment: Envir
     if op in (EQUAL, "IN"):
         return OneOf(tuple(values))
     if op == "BETWEEN":
-        return Interval(*values)
+        return Interval(values[0], values[1])
     if op.startswith("<"):
         return Interval(None, values[0], upper_inclusive=op == "<=")
     return Interval(values[0], None, lower_inclusive=op == ">=")

@@ -19,6 +19,7 @@ from tests.engine.running.grouped.in_process import InProcess
 pytestmark = pytest.mark.slow
 
 SUM = "SELECT sum(v) FROM t"
+PARTIAL_SUM = 'sum(t1."v")'
 ONE = "SELECT v FROM t WHERE id = 7"
 JOIN = "SELECT count(*) FROM t a JOIN t b ON a.v = b.id"
 
@@ -64,7 +65,7 @@ def large(monkeypatch) -> None:
 def test_small_queries_are_read_where_commits_are_held_anyway(session, watched) -> None:
     for _ in range(3):
         assert session.execute(SUM).fetchall() == [(4500,)]
-    assert set(watched.nodes("SUM(v)")) == {""}
+    assert set(watched.nodes(PARTIAL_SUM)) == {""}
 
 
 @pytest.mark.usefixtures("large")
@@ -72,7 +73,7 @@ def test_the_nodes_of_each_group_take_turns_at_large_queries(session, watched) -
     for _ in range(3):
         assert session.execute(SUM).fetchall() == [(4500,)]
     others = {f"{group}{number}": 1 for group in ("east", "west", "north") for number in (2, 3)}
-    assert Counter(watched.nodes("SUM(v)")) == {"": 3, **others}
+    assert Counter(watched.nodes(PARTIAL_SUM)) == {"": 3, **others}
     for _ in range(3):
         assert session.execute(JOIN).fetchall() == [(1000,)]
     assert set(watched.nodes("TEMP TABLE")) == {"", *others}
@@ -84,7 +85,7 @@ def test_a_replica_sees_the_moment_at_which_commits_are_held(session, home, watc
     session.execute(SUM).fetchall()  # That was the primaries' turn.
 
     def commit_before_the_first_hold(_node: str, sql: str) -> bool:
-        if sql.startswith("HOLD COMMITS"):
+        if sql.startswith("HOLD") and "COMMITS" in sql:
             watched.fails = lambda _node, _sql: False
             other.execute("UPDATE t SET v = v + 1")
         return False
@@ -92,7 +93,7 @@ def test_a_replica_sees_the_moment_at_which_commits_are_held(session, home, watc
     watched.fails = commit_before_the_first_hold
     watched.sent.clear()
     assert session.execute(SUM).fetchall() == [(5500,)]
-    assert sorted(watched.nodes("SUM(v)")) == ["east2", "north2", "west2"]
+    assert sorted(watched.nodes(PARTIAL_SUM)) == ["east2", "north2", "west2"]
 
 
 @pytest.mark.quick_cases(1)
@@ -105,10 +106,10 @@ def test_the_primary_reads_for_a_replica_that_cannot(session, watched, sqlstate)
     watched.fails = lambda node, _sql: node == "west2"
     watched.sent.clear()
     assert session.execute(SUM).fetchall() == [(4500,)]
-    assert sorted(watched.nodes("SUM(v)")) == ["", "east2", "north2"]
+    assert sorted(watched.nodes(PARTIAL_SUM)) == ["", "east2", "north2"]
 
 
-@pytest.mark.parametrize(("sql", "word"), [(SUM, "SUM(v)"), (JOIN, "TEMP TABLE"), (JOIN, "COUNT(*)")])
+@pytest.mark.parametrize(("sql", "word"), [(SUM, PARTIAL_SUM), (JOIN, "TEMP TABLE"), (JOIN, "count_star()")])
 def test_a_query_begins_anew_if_a_node_is_lost_before_there_are_rows(
     session, plain, watched, sql, word
 ) -> None:
@@ -121,7 +122,7 @@ def test_a_query_begins_anew_if_a_node_is_lost_before_there_are_rows(
 def test_a_transaction_that_has_changed_something_is_told_of_the_loss(session, watched) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE t SET v = 0")
-    watched.fails = lambda _node, sql: "SUM(v)" in sql
+    watched.fails = lambda _node, sql: PARTIAL_SUM in sql
     with pytest.raises(OperationalError):
         session.execute(SUM).fetchall()
     assert session.transaction_state == "failed"
@@ -158,7 +159,7 @@ def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
 def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypatch) -> None:
     monkeypatch.setattr(moments, "time", SimpleNamespace(monotonic=itertools.count(0, 1.5).__next__))
     assert session.execute(SUM).fetchall() == [(4500,)]
-    held = [int(sql.split()[3]) for _, sql in watched.sent if sql.startswith("HOLD COMMITS")]
+    held = [int(sql.split()[-2]) for _, sql in watched.sent if sql.startswith("HOLD") and "COMMITS" in sql]
     assert held == [3000, 4000, 4000, 0, 0, 0]
 
 
@@ -223,4 +224,4 @@ def test_large_queries_leave_the_own_zone_only_for_groups_that_are_not_there(ses
     _in_zones(home, east2="east", west1="east", west2="west")
     for _ in range(6):
         assert session.execute(SUM).fetchall() == [(4500,)]
-    assert Counter(watched.nodes("SUM(v)")) == {"east2": 6, "": 6 + 2, "north2": 2, "north3": 2}
+    assert Counter(watched.nodes(PARTIAL_SUM)) == {"east2": 6, "": 6 + 2, "north2": 2, "north3": 2}

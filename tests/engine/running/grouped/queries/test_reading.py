@@ -10,6 +10,7 @@ import pytest
 
 from duckraft.engine.errors import DataError, IntegrityError, NotSupportedError, QueryCanceledError
 from duckraft.engine.planner.tier import Tier
+from duckraft.engine.running.grouped.queries import sampling
 from tests.engine.running.grouped.both import Both, opened
 from tests.engine.running.grouped.random_queries import Queries, fill
 
@@ -125,11 +126,14 @@ def test_rows_are_moved_to_the_groups_that_join_them(joined: Both) -> None:
 
 
 @pytest.mark.parametrize("negation", ["", "NOT"])
-def test_keys_that_are_only_asked_for_move_once(joined: Both, negation: str) -> None:
+def test_keys_that_are_only_asked_for_move_once(
+    joined: Both, negation: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sampling, "_WORTH_SAMPLING_ROWS", 0)
     joined.check(f"SELECT count(*), sum(k) FROM a WHERE {negation} EXISTS (FROM t WHERE t.n = a.k)")
     (fragment,) = joined.session.context.execution.plan.fragments()
     (move,) = fragment.moves()
-    assert move.source.sql(lambda table: table.name).startswith('SELECT DISTINCT "n" FROM t')
+    assert move.source.reason == "partial distinct"
 
 
 def test_rows_stay_where_another_wording_finds_their_partners(joined: Both) -> None:

@@ -1,0 +1,54 @@
+"""Distributed plans give DuckDB's answer, whatever the statistics make the planner choose."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from duckraft.engine.planner.plan import MoveKind
+from tests.engine.planner.distributed import statements
+from tests.engine.planner.distributed.checking import check, misestimated
+from tests.engine.running.grouped.both import Both, opened
+from tests.engine.running.grouped.random_queries import Queries, fill
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def both() -> Iterator[Both]:
+    with opened("east", "west", "north") as both:
+        fill(both)
+        yield both
+
+
+@pytest.mark.parametrize("kind", ["BLOCKS", "AGGREGATES", "WINDOWS", "JOINS", "SUBQUERIES", "SETS"])
+def test_every_operator_gives_duckdbs_answer_under_any_statistics(both: Both, kind: str) -> None:
+    for number, sql in enumerate(getattr(statements, kind)):
+        check(both, sql)
+        with misestimated(number):
+            check(both, sql)
+    assert both.temporaries() == []
+
+
+@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.quick), 2])
+def test_random_queries_give_duckdbs_answer_with_every_kind_of_exchange(both: Both, seed: int) -> None:
+    queries, kinds = Queries(seed), set()
+    for number in range(30):
+        with misestimated(number):
+            plan = check(both, queries.next())
+        kinds |= {move.kind for move in plan.moves()} if plan else set()
+    assert kinds >= {MoveKind.BROADCAST, MoveKind.REPARTITION}
+
+
+def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
+    for seed in range(3):
+        for sql in (
+            "SELECT r.s, sum(a.m) FROM a JOIN r USING (x) JOIN b ON a.k = b.k GROUP BY r.s",
+            "SELECT count(*) FROM r LEFT JOIN a USING (k)",
+            "SELECT count(*) FROM a WHERE x NOT IN (SELECT x FROM r) AND EXISTS (FROM b WHERE b.k = a.k)",
+            "WITH t AS (FROM r WHERE k > 3) SELECT count(*) FROM a JOIN t USING (x) JOIN t u ON u.k = a.k",
+        ):
+            with misestimated(seed):
+                plan = check(both, sql)
+            assert [move.describe() for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE] == []
