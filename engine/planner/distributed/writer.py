@@ -12,7 +12,7 @@ from enum import IntEnum
 
 from ...lazy import dataclass
 from ...types import quote_identifier
-from .expressions import Column, Expr, sql_of
+from .expressions import Column, Expr, Trait, sql_of
 from .operators import (
     Aggregate,
     Clause,
@@ -32,6 +32,7 @@ from .operators import (
     Sort,
     Source,
     Unary,
+    Unnest,
 )
 from .pruning import in_order
 
@@ -171,6 +172,8 @@ class Writer:
                 select.values |= rows.values
                 select.stage = _Stage.COMPUTED
             case Aggregate():
+                if node.sets and len(set(select.sql(node.keys))) < len(node.keys):
+                    select = self._nested(select, needed)  # Two names of one column are two keys.
                 self._group(select, node, needed)
             case Distinct():
                 select.head, select.stage = f"DISTINCT ON ({select.listed(node.keys)}) ", _Stage.COMPLETE
@@ -184,6 +187,10 @@ class Writer:
             case Clause():
                 select = self._nested(select, needed)
                 select.tail, select.stage = f" {node.text}", _Stage.COMPLETE
+        if isinstance(node, Unnest):  # It multiplies the rows even if nothing reads its values.
+            return self._nested(select, needed.union(node.values))
+        if isinstance(node, Computing | Aggregate) and node.traits & Trait.VOLATILE:
+            return self._nested(select, needed)  # Each mention of its text would be another value.
         return select
 
     @staticmethod

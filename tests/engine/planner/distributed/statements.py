@@ -22,6 +22,7 @@ BLOCKS = [
     "SELECT count(DISTINCT t) FROM (SELECT now() AS t FROM a UNION ALL SELECT now() FROM c)",
     "SELECT count(*) FROM a WHERE current_setting('threads') > 0 AND random() < 2",
     "SELECT count(*) FROM (SELECT s FROM a JOIN r USING (s) WHERE r.k < 0) WHERE s::INT > 1",
+    "SELECT count(*) FROM (SELECT r AS p, r AS q FROM (SELECT random() AS r FROM a) LIMIT 999) WHERE p = q",
     "SELECT list(k) FROM (SELECT k FROM a ORDER BY k DESC)",
     "SELECT * FROM (SELECT s, k FROM a ORDER BY k, s) WHERE k > 3",
     "SELECT column_name, min, max, count FROM (SUMMARIZE SELECT k, s FROM a)",
@@ -40,6 +41,7 @@ AGGREGATES = [
     "SELECT x, s, grouping(x, s), count(*), count(DISTINCT k), sum(x) FROM a GROUP BY ROLLUP (x, s)",
     "SELECT k, x, count(*) FROM a GROUP BY k, CUBE (x) HAVING k < 9 AND (x IS NULL OR x = 1)",
     "SELECT k, count(*) FROM a WHERE k < 0 GROUP BY GROUPING SETS ((k), ())",
+    "SELECT p, q, count(*) FROM (SELECT k AS p, k AS q FROM a) GROUP BY p, ROLLUP (q)",
     "SELECT 5 FROM a HAVING count(*) > 0",
     "SELECT count(*) FROM (SELECT sum(k) FROM a)",
     "SELECT DISTINCT x, s FROM a",
@@ -112,6 +114,7 @@ SUBQUERIES = [
     "SELECT k, v FROM a LEFT JOIN LATERAL unnest(range(x)) t(v) ON true",
     "SELECT k, v FROM a, LATERAL (SELECT unnest([x, k]) + 1 AS v)",
     "SELECT k, unnest([1, 2]), unnest([s]) FROM a",
+    "SELECT count(*) FROM (SELECT unnest([1, 2]) FROM a)",
 ]
 SETS = [
     "SELECT k, count(*) FROM (SELECT k FROM a UNION ALL SELECT k FROM b) GROUP BY k",
