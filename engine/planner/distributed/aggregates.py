@@ -10,7 +10,7 @@ from dataclasses import field, replace
 
 from ...lazy import dataclass
 from ..mergeable import BY_VALUE, HOLISTIC, IDEMPOTENT, MEANS, ORDERLESS, average, has_count, restored_state
-from .expressions import NOT_DISTINCT, Column, Expr, cast, compare, is_key, over_nulls, term
+from .expressions import NOT_DISTINCT, Column, Expr, Trait, cast, compare, is_key, over_nulls, term
 from .operators import Aggregate, Call, Extend, Join, JoinKind, Node
 from .placement import Placed, Placement, Planning, Scheme
 
@@ -95,7 +95,7 @@ def by_distinct_argument(planning: Planning, node: Aggregate, child: Placed) -> 
             parts.setdefault(call.arguments, {})[column] = call
     if len(parts) < 2 or node.sets or child.exchanges or child.placement.keeps_together(node.keys):
         return None
-    can_repeat = not node.traits and all(one.is_deterministic for one in node.child.walk())
+    can_repeat = not node.traits & Trait.VOLATILE and all(one.is_deterministic for one in node.child.walk())
     if not can_repeat or any(key.collation for key in node.keys):
         return None
     if not planning.is_large(child.node, node.needs(frozenset()), is_final=False):
@@ -143,7 +143,7 @@ def split(planning: Planning, node: Aggregate, placement: Placement | None) -> P
 
 def _defer(planning: Planning, column: Column, call: Call, phases: Phases) -> bool:
     """Leave a DISTINCT call to the second phase, which the first gives each of its arguments once."""
-    if call.order or call.expression.traits & ~call.expression.traits.FALLIBLE:
+    if call.order or call.expression.traits & ~Trait.FALLIBLE:
         return False
     if call.condition is not None and call.expression.traits:
         return False  # The filter may be there to keep an argument from failing.

@@ -18,6 +18,7 @@ from .expressions import (
     NOT_DISTINCT,
     Column,
     Expr,
+    Trait,
     arguments_of,
     is_not_null,
     op_of,
@@ -69,15 +70,18 @@ def _is_domain(node: Node) -> bool:
     return isinstance(node, Reference) and node.name.startswith(DOMAIN)
 
 
-def _decorrelated(node: Node) -> Node:
-    node = node.mapped(_decorrelated)
+def _decorrelated(node: Node, *, may_fail: bool = False) -> Node:
+    """may_fail: an operator of the subquery above it can fail on rows that only the domain excludes."""
+    ends_subquery = isinstance(node, Join) and any(key.op == NOT_DISTINCT for key in node.keys)
+    below_may_fail = not ends_subquery and (may_fail or bool(node.traits & Trait.FALLIBLE))
+    node = node.mapped(lambda below: _decorrelated(below, may_fail=below_may_fail))
     if not isinstance(node, Join):
         return node
     if node.kind in (JoinKind.SEMI, JoinKind.ANTI):
         return _with_outer_columns(node)
     if node.kind in (JoinKind.INNER, JoinKind.LEFT) and (hoisted := _hoisted(node)) is not None:
         return hoisted
-    return _with_equal_values(node) if is_inner_join(node) else node
+    return _with_equal_values(node) if is_inner_join(node) and not may_fail else node
 
 
 def _equal_values(

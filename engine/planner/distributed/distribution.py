@@ -184,7 +184,7 @@ class Distribution:
 
     def _limit(self, node: Limit, wanted: frozenset[Column], *, is_final: bool) -> Placed:
         """Each place keeps its own first rows before they meet."""
-        sort = node.child if isinstance(node.child, Sort) and not node.child.traits else None
+        sort = node.child if isinstance(node.child, Sort) and node.child.is_deterministic else None
         needed = wanted if sort is None else sort.needs(wanted)
         child = self._place(node.child if sort is None else sort.child, needed, is_final=is_final)
 

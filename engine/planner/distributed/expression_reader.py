@@ -46,6 +46,8 @@ SYSTEM = '"system"'
 _STABLE = CLOCKS | {"current_setting", "current_database", "current_schema", "getvariable"}
 _RANDOM = frozenset({"random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "sleep_ms"})
 _FALLIBLE = frozenset({"error", "strptime"})
+_DIVISIONS = frozenset({"//", "%", "divide", "mod"})
+"""They fail if the divisor is zero, unlike `/`."""
 _INFIX = frozenset({"+", "-", "*"})
 _BEFORE_OPERAND = frozenset({"AND", "OR", "NOT", "WHEN", "THEN", "ELSE", "FROM", "BETWEEN", "WHERE", "BY"})
 _BINARY_COLLATIONS = frozenset({"c", "posix", "binary"})
@@ -212,7 +214,7 @@ class ExpressionReader:
     def _scalar(self, name: str, function: str, arguments: Sequence[Expr], *, is_consistent: bool) -> Expr:
         if name in _INFIX and len(arguments) == 2 and not function.startswith(SYSTEM):
             return term(name, "(", arguments[0], f" {name} ", arguments[1], ")")
-        if name in _FALLIBLE:
+        if name in _FALLIBLE or (name in _DIVISIONS and arguments[-1].columns):
             traits = Trait.FALLIBLE
         elif is_consistent:
             traits = Trait.NONE

@@ -98,7 +98,7 @@ class _Pushdown:
                 inlined = {one: substitute(one, node.values) for one in conditions}
                 below = self.push(node.child, [one for one in inlined.values() if not one.traits])
                 return filtered(node.with_inputs([below]), (one for one in inlined if inlined[one].traits))
-            case Limit(child=Extend() as extend) if not extend.traits and _is_sorted(extend):
+            case Limit(child=Extend() as extend) if not extend.traits & Trait.VOLATILE and _is_sorted(extend):
                 return self.push(extend.with_inputs([node.with_inputs([extend.child])]), conditions)
             case Join():
                 return self._join(node, list(conditions))
