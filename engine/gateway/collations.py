@@ -1,8 +1,8 @@
 """Which tables have a column with a collation of its own.
 
 Arrow carries the text and not the collation, and equal texts of such a column may have different hashes: these tables
-are read where they are attached, and nothing of them moves. Those over groups come whole to the gateway, and get their
-collations back there.
+are read where they are attached, and nothing of them moves. Rows of distributed tables get their collations back
+wherever they arrive.
 """
 
 from __future__ import annotations
