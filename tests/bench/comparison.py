@@ -24,7 +24,7 @@ from .answers import Answer, difference, differs_only_in_ties, ordering, without
 from .deployment import COORDINATOR, Deployment, Layout, open_embedded, open_groups, open_plain
 from .grouped import processes
 from .measure import peak_mb, reset_peak, take_turns
-from .traffic import Sent, between, sent
+from .traffic import over_loopback
 from .workload import Query, Workload
 
 
@@ -32,12 +32,11 @@ from .workload import Query, Workload
 class Usage:
     """What one run of a query costs a cluster.
 
-    node_bytes: sent from node to node. process_bytes: these, and what a node exchanges with the processes of its own
-    groups. Both include headers and heartbeats. peak_mb: resident memory of the coordinator's process.
+    moved_bytes: all traffic on the loopback interface, so also headers, heartbeats and the result.
+    peak_mb: resident memory of the coordinator's process.
     """
 
-    node_bytes: int
-    process_bytes: int
+    moved_bytes: int
     peak_mb: float
 
 
@@ -53,7 +52,7 @@ class Measurement:
     def __str__(self) -> str:
         line = f"{self.plain_s * 1e3:9.1f} ms {self.sharded_s * 1e3:9.1f} ms {self.sharded_s / self.plain_s:7.2f}"
         if (usage := self.usage) is not None:
-            line += f" {usage.node_bytes / 1e6:10.2f} MB {usage.process_bytes / 1e6:10.2f} MB {usage.peak_mb:7.0f} MB"
+            line += f" {usage.moved_bytes / 1e6:10.2f} MB {usage.peak_mb:7.0f} MB"
         return line + (f"  WRONG: {self.wrong}" if self.wrong else "")
 
 
@@ -72,7 +71,7 @@ def run(workload: Workload, layout: Layout, runs: int, keep: Path | None) -> boo
         click.echo(
             f"{workload.name}: {layout}, {layout.threads} threads, warm, medians of {runs} runs in turn\n"
         )
-        more = "" if layout.nodes is None else f" {'node to node':>13} {'all processes':>13} {'peak RSS':>10}"
+        more = "" if layout.nodes is None else f" {'moved':>13} {'peak RSS':>10}"
         click.echo(f"{'query':>{width}} {'DuckDB':>12} {'duckraft':>12} {'ratio':>7}{more}")
         for name, query in workload.queries.items():
             try:
@@ -119,16 +118,15 @@ def _measure(
     if cluster is not None:
         reset_peak(_coordinator(cluster))
     wrong = check(plain, query, sharded_answer(deployment, query))
-    before = None if cluster is None else _traffic(cluster)
+    before = 0 if cluster is None else over_loopback()
     contenders = {
         "plain": partial(plain_answer, plain, query),
         "sharded": partial(sharded_answer, deployment, query),
     }
     times = take_turns(contenders, runs)
     usage = None
-    if cluster is not None and before is not None:
-        nodes, every = (between(*pair) // runs for pair in zip(before, _traffic(cluster), strict=True))
-        usage = Usage(nodes, every, peak_mb(_coordinator(cluster)))
+    if cluster is not None:
+        usage = Usage((over_loopback() - before) // runs, peak_mb(_coordinator(cluster)))
     return Measurement(statistics.median(times["plain"]), statistics.median(times["sharded"]), usage, wrong)
 
 
@@ -136,22 +134,12 @@ def _coordinator(cluster: Cluster) -> int:
     return processes(cluster, COORDINATOR)[0]
 
 
-def _traffic(cluster: Cluster) -> tuple[Sent, Sent]:
-    """The bytes sent so far between nodes, and between any two processes of the cluster."""
-    node_of = {process: name for name in cluster.nodes for process in processes(cluster, name)}
-    return sent(node_of), sent({process: str(process) for process in node_of})
-
-
 def _print_totals(measured: Mapping[str, Measurement], width: int) -> None:
     every = measured.values()
     usages = [each.usage for each in every if each.usage is not None]
     usage = None
     if usages:
-        usage = Usage(
-            sum(each.node_bytes for each in usages),
-            sum(each.process_bytes for each in usages),
-            max(each.peak_mb for each in usages),
-        )
+        usage = Usage(sum(each.moved_bytes for each in usages), max(each.peak_mb for each in usages))
     total = Measurement(sum(each.plain_s for each in every), sum(each.sharded_s for each in every), usage)
     click.echo(f"{'sum':>{width}} {total}\n")
     mean = statistics.geometric_mean(each.sharded_s / each.plain_s for each in every)
@@ -159,8 +147,5 @@ def _print_totals(measured: Mapping[str, Measurement], width: int) -> None:
     behind_s, name = max((each.sharded_s - each.plain_s, name) for name, each in measured.items())
     click.echo(f"furthest behind DuckDB: {name}, by {behind_s:.3f} s")
     if usage is not None:
-        click.echo(
-            f"bytes moved: {usage.node_bytes / 1e6:.1f} MB between nodes, "
-            f"{usage.process_bytes / 1e6:.1f} MB between all processes"
-        )
+        click.echo(f"bytes moved between processes: {usage.moved_bytes / 1e6:.1f} MB")
         click.echo(f"peak memory of the coordinator: {usage.peak_mb:.0f} MB")

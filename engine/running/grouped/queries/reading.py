@@ -157,7 +157,7 @@ def run_query(
         context.execution.tier, context.execution.was_known = Tier.ROUTE, True
         return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
-    sql = with_values(sql, lambda query: [value for (value,) in context.run(query, None).fetchall()])
+    sql = with_values(sql, partial(_pivot_values, context))
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
         return _first_rows(context, sessions, planned, sql, parameters)
@@ -169,6 +169,14 @@ def run_query(
         log.warning("a distributed plan has failed, and the query is run without it: %s", error.message)
         planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
         return _first_rows(context, sessions, planned, sql, parameters)
+
+
+def _pivot_values(context: Context, query: str) -> list[str]:
+    wanted, context.wants_arrow = context.wants_arrow, None
+    try:
+        return [value for (value,) in context.run(query).fetchall()]
+    finally:
+        context.wants_arrow = wanted
 
 
 def _first_rows(
