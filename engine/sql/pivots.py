@@ -6,6 +6,7 @@ Promises: `with_values` gives the same result in one statement, with the values 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import accumulate
 
 from ..types import quote_string
 from .lexer import Lexeme, matching_parenthesis, significant
@@ -13,6 +14,8 @@ from .lexer import Lexeme, matching_parenthesis, significant
 _PIVOTS = ("PIVOT", "PIVOT_WIDER")
 _ENDS = frozenset({"USING", "GROUP", "ORDER", "LIMIT", "OFFSET", "UNION", "INTERSECT", "EXCEPT"})
 _QUERIES = frozenset({"SELECT", "FROM", "WITH", "VALUES"})
+_BEFORE_QUERY = frozenset({"(", ")", "UNION", "INTERSECT", "EXCEPT", "ALL"})
+_NESTING = {"[": 1, "{": 1, "CASE": 1, "]": -1, "}": -1, "END": -1}
 _NO_VALUE = "no value to pivot on"
 
 
@@ -36,6 +39,12 @@ def _level(lexemes: list[Lexeme], start: int) -> Iterator[int]:
         at = None if at is None else at + 1
 
 
+def _outermost(lexemes: list[Lexeme], level: list[int]) -> list[int]:
+    """Those of these indexes that are in no list, struct or CASE."""
+    depths = accumulate(_NESTING.get(lexemes[at].text.upper(), 0) for at in level)
+    return [at for at, depth in zip(level, depths, strict=True) if not depth]
+
+
 def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Sequence[str]]) -> str | None:
     """The query with values for the first column of this PIVOT that has none; None if all have."""
 
@@ -43,7 +52,7 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
         return sql[lexemes[start].start : lexemes[end - 1].end]
 
     level = list(_level(lexemes, pivot))
-    if (pivot and lexemes[pivot - 1].text not in ("(", ")")) or not any(
+    if (pivot and lexemes[pivot - 1].text.upper() not in _BEFORE_QUERY) or not any(
         lexemes[at].upper == "ON" for at in level
     ):
         return None  # It is the PIVOT of standard SQL, which always has its values.
@@ -57,14 +66,15 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
     ):
         return None
     stop = next((at for at in level if at > on and lexemes[at].upper in _ENDS), behind + 1)
-    commas = [at for at in level if on < at < stop and lexemes[at].text == ","]
+    level = _outermost(lexemes, [at for at in level if on < at < stop])
+    commas = [at for at in level if lexemes[at].text == ","]
     for start, end in zip((at + 1 for at in (on, *commas)), (*commas, stop), strict=True):
         word = next((at for at in level if start < at < end and lexemes[at].upper == "IN"), end)
         if start >= end or (word < end and (word + 2 >= end or lexemes[word + 2].upper not in _QUERIES)):
             continue
         column = text(start, word)
         query = (
-            f"SELECT CAST(#1 AS VARCHAR) FROM {text(word + 1, end)}"
+            f"SELECT CAST(#1 AS VARCHAR) FROM {text(word + 1, end)} WHERE #1 IS NOT NULL"
             if word < end
             else f"SELECT DISTINCT CAST({column} AS VARCHAR) FROM {text(pivot + 1, on)}"
             f" WHERE ({column}) IS NOT NULL ORDER BY 1"

@@ -55,6 +55,8 @@ AGGREGATES = [
     "WITH t AS (SELECT k, x, s FROM a), p AS (PIVOT t ON x USING max(k)) FROM p JOIN c USING (s)",
     "PIVOT (SELECT x, s, NULL::INT AS v FROM a) ON v USING max(x)",
     "FROM (SELECT k, x, s FROM a) PIVOT (sum(k) FOR x IN (1, 2)) p JOIN c ON p.s = c.s",
+    "PIVOT a ON x IN (SELECT x FROM b GROUP BY x ORDER BY x) USING count(*) GROUP BY s",
+    "SELECT 1, 2, 3 UNION ALL PIVOT a ON CASE WHEN x IN (1, 2) THEN [1, 2] ELSE [3] END USING max(k) GROUP BY x",
     "UNPIVOT (SELECT s, k, x FROM a) ON k, x",
 ]
 WINDOWS = [
