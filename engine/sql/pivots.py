@@ -6,6 +6,7 @@ Promises: `with_values` gives the same result in one statement, with the values 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from math import prod
 from itertools import accumulate
 
 from ..types import quote_string
@@ -28,6 +29,17 @@ def with_values(sql: str, ask: Callable[[str], Sequence[str]]) -> str:
         if lexeme.upper in _PIVOTS and (listed := _listed(sql, lexemes, at, ask)) is not None:
             return with_values(listed, ask)
     return sql
+
+
+def most_columns(sql: str) -> int:
+    """An upper bound of the combinations of values that the PIVOTs of a query list; 1 without any."""
+    lexemes = significant(sql) if "PIVOT" in sql.upper() else []
+    if not any(lexeme.upper in _PIVOTS for lexeme in lexemes):
+        return 1
+    lists = (
+        at + 2 for at, one in enumerate(lexemes[:-1]) if one.upper == "IN" and lexemes[at + 1].text == "("
+    )
+    return prod(1 + sum(lexemes[at].text == "," for at in _level(lexemes, start)) for start in lists)
 
 
 def _level(lexemes: list[Lexeme], start: int) -> Iterator[int]:

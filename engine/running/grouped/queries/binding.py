@@ -22,11 +22,14 @@ from ....shards import elsewhere
 from ....shards.binding import view_name
 from ....shards.names import shard_of_database
 from ....sql.collations import collations_in
+from ....sql.pivots import most_columns
 from ....storage import duck
 from ....types import Parameters, quote_string
 from ...context import Context
 
 _MOST_TYPES = 4096
+_MOST_PIVOT_COLUMNS = 64
+"""DuckDB exports the plan of 100 in 1.6 s, and needs minutes for 1,000."""
 _CLOCK_CALL = re.compile(rf'main\."?({"|".join(CLOCKS)})"?\(\)')
 _OF_THE_SESSION = (
     *("current_time", "current_timestamp", "localtime", "localtimestamp", "ago", "tomorrow", "yesterday"),
@@ -53,6 +56,8 @@ class Binding:
 
     def export(self, sql: str, parameters: Parameters) -> str:
         """The bound plan of a query as SQL. Raises UnsupportedError, also for a query with a mistake."""
+        if most_columns(sql) > _MOST_PIVOT_COLUMNS:
+            raise UnsupportedError(f"a PIVOT has more than {_MOST_PIVOT_COLUMNS} columns")
         with self._asking() as connection:
             ((was_enabled,),) = duck.rows(
                 connection, "SELECT system.main.current_setting('enable_optimizer')"

@@ -52,3 +52,19 @@ def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
             with misestimated(seed):
                 plan = check(both, sql)
             assert [move.describe() for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE] == []
+
+
+def test_a_wide_pivot_is_answered_without_exporting_its_plan(both: Both) -> None:
+    both.check("PIVOT a ON d, s USING count(*) GROUP BY x")
+    assert "PIVOT has more than" in both.session.context.execution.plan.reason
+
+
+def test_a_cached_plan_follows_parameters_definitions_and_the_clock(both: Both) -> None:
+    for least in (1, 5, None, 1):
+        check(both, "SELECT x, count(*) FROM a WHERE x > ? GROUP BY x", [least])
+    for least in (10, 40):
+        for side in (both.session, both.plain):
+            side.execute(f"CREATE OR REPLACE VIEW v AS FROM a WHERE k > {least}")
+        check(both, "SELECT count(*) FROM v")
+    first, second = (both.session.execute("SELECT max(now()) FROM a").fetchall() for _ in range(2))
+    assert first < second
