@@ -6,8 +6,8 @@ Promises: `with_values` gives the same result in one statement, with the values 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from math import prod
 from itertools import accumulate
+from math import prod
 
 from ..types import quote_string
 from .lexer import Lexeme, matching_parenthesis, significant
