@@ -75,12 +75,6 @@ def test_nothing_is_learned_of_some_of_the_groups(session: Session) -> None:
     assert len(session.database.gateway.statistics.estimates) == 0
 
 
-def moved(session: Session) -> int:
-    """The bytes that come to the gateway for the join, by the plan that it gets now."""
-    plan = json.loads(session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {JOIN}").fetchall()[0][0])
-    return sum(shard.get("bytes", 0) for fragment in plan["fragments"] for shard in fragment["shards"])
-
-
 def test_a_join_over_streams_moves_less_at_its_second_run(session: Session) -> None:
     fill(session)
     session.execute("SET duckraft_binding = 'streamed'")
@@ -92,10 +86,12 @@ def test_a_join_over_streams_moves_less_at_its_second_run(session: Session) -> N
     assert any("about 3 rows of u" in line for line in learned(session, JOIN))
 
 
-def test_so_does_one_over_groups(database: Database) -> None:
+def test_a_join_over_groups_moves_little_at_its_first_run_since_its_tables_are_sampled(
+    database: Database,
+) -> None:
     with Database.open(shards=1) as east, Database.open(shards=1) as west, database.session() as session:
         database.gateway.groups = InProcess({"east": east, "west": west})
         fill(session, "ON GROUPS (east, west)")
-        assert session.execute(JOIN).fetchall() == []
-        assert "  learned: about 29,997 rows of t, not 1,500" in learned(session, JOIN)
-        assert moved(session) < 1000
+        plan = json.loads(session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {JOIN}").fetchall()[0][0])
+        assert plan["rows"] == 0
+        assert plan["bytes"] < 5000  # The rows of t are 480,000.
