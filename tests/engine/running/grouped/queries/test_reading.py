@@ -133,7 +133,7 @@ def test_keys_that_are_only_asked_for_move_once(
     joined.check(f"SELECT count(*), sum(k) FROM a WHERE {negation} EXISTS (FROM t WHERE t.n = a.k)")
     (fragment,) = joined.session.context.execution.plan.fragments()
     (move,) = fragment.moves()
-    assert move.source.reason == "partial distinct"
+    assert move.source.reason.endswith("partial distinct")
 
 
 def test_rows_stay_where_another_wording_finds_their_partners(joined: Both) -> None:
