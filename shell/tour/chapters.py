@@ -373,6 +373,7 @@ def _configuration() -> Chapter:
                 "SET statement_timeout = '10s'",
             ),
             Stop("", "SELECT name, value, scope FROM duckraft.settings WHERE name = 'statement_timeout'"),
+            Stop("", "RESET statement_timeout"),
         ),
     )
 
