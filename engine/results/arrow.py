@@ -116,6 +116,14 @@ def open_rows(
     return _rows_of(reader, connection, columns, sql, failure)
 
 
+def open_plain_rows(
+    connection: duck.Connection, sql: str, failure: Callable[[], Exception | None]
+) -> tuple[tuple[Column, ...], ArrowRows]:
+    """As `open_rows` with `is_exact`, for a query whose types need no checks; and its columns. Raises errors.Error."""
+    columns, reader = duck.open_plain_export(connection, sql, ARROW_BATCH_ROWS)
+    return columns, _rows_of(reader, connection, columns, sql, failure)
+
+
 def waiting_rows(connection: duck.Connection, columns: Sequence[Column], sql: str) -> ArrowRows:
     """All rows that wait on a connection which `duck.is_exporting`, brought into memory. Raises errors.Error."""
     reader = duck.export_waiting(connection, ARROW_BATCH_ROWS, sql)

@@ -37,10 +37,12 @@ class Always:
     """Wants Arrow whatever the columns are. types: as in the answer of a WantsArrow; empty for their own.
 
     is_exact: as one DuckDB gives it to another, so that every type comes back as it was; else as all programs read it.
+    is_plain: the types are known to need no checks, so that the query is bound once instead of twice.
     """
 
     types: Sequence[str] = ()
     is_exact: bool = False
+    is_plain: bool = False
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:  # noqa: ARG002  (it is a WantsArrow)
         """The answer."""
@@ -49,6 +51,7 @@ class Always:
 
 always = Always()
 exactly = Always(is_exact=True)
+plainly = Always(is_exact=True, is_plain=True)
 
 
 class Opening:
@@ -131,6 +134,11 @@ class Opening:
         if not is_sure and draws(self._sql):
             return False  # Asking for the columns would draw values that nobody gets.
         duck.abandon(self._connection)
+        if wants is plainly and not self._parameters:
+            from .arrow import open_plain_rows
+
+            self._columns, self._arrow = open_plain_rows(self._connection, self._sql, self._failure)
+            return True
         try:
             if not is_sure and self._is_known_unwanted(wants):
                 return False

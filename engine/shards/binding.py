@@ -88,14 +88,17 @@ def view_sql(table: Table) -> tuple[str, str]:
     by its bare name: on a connection that has a temporary view of that name, the table is what that view says.
     """
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    parts = [
-        f"SELECT {columns} FROM {shard_table(table, shard)}" for shard in range(table.strategy.shard_count)
-    ]
     rows = quote_identifier(rows_name(table))
     return (
-        f"CREATE OR REPLACE VIEW memory.{quote_identifier(table.schema)}.{rows} AS {' UNION ALL '.join(parts)}",
+        f"CREATE OR REPLACE VIEW memory.{quote_identifier(table.schema)}.{rows} AS {projection_sql(table, columns)}",
         f"CREATE OR REPLACE VIEW {view_name(table)} AS SELECT {columns} FROM {rows}",
     )
+
+
+def projection_sql(table: Table, columns: str) -> str:
+    """A query for a select list over all shards of a table."""
+    shards = range(table.strategy.shard_count)
+    return " UNION ALL ".join(f"SELECT {columns} FROM {shard_table(table, shard)}" for shard in shards)
 
 
 def rows_name(table: Table) -> str:

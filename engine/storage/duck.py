@@ -359,6 +359,18 @@ def open_export(
     )
 
 
+def open_plain_export(
+    connection: Connection, sql: str, batch_rows: int
+) -> tuple[tuple[Column, ...], pa.RecordBatchReader]:
+    """As `open_export` with `is_exact`, for a query without states or intervals; and its columns."""
+    interruption.check()
+    _export(connection, _EXACT)
+    # The public way to a stream is a relation, which is bound when it is made and again when it runs.
+    result = guarded(lambda: _whole(connection)._submit(sql, None, "stream", batch_rows), sql)
+    columns = tuple(Column(str(name), str(kind)) for name, kind, *_ in result.description)
+    return columns, guarded(result.arrow_reader, sql)
+
+
 _EXTENSIONS = frozenset({"hugeint", "uhugeint", "boolean", "uuid", "bit", "time with time zone"})
 """Types that exact Arrow has as extensions. DuckDB 2.0.1 crashes where the state of an aggregate is of one of them."""
 

@@ -12,12 +12,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
+from ...results.row_source import nests_too_deep
 from ...types import Column, quote_identifier
 from . import unions
 
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _CHANGED = re.compile(r"\b(?:ENUM|TUPLE|UNION)\(")
 _NOT_CARRIED = re.compile(r"\bAGGREGATE_STATE\b|\bUNION\(.*\bTUPLE\(|\bTUPLE\(.*\bUNION\(", re.DOTALL)
+_CHECKED = re.compile(r"AGGREGATE_STATE|INTERVAL")
 
 States = Mapping[str, str]
 """By the name of a column that is a state: a template that makes it of the value as which it arrived."""
@@ -34,6 +36,11 @@ def can_be_carried(columns: Sequence[Column], states: States) -> bool:
         else not _NOT_CARRIED.search(_QUOTED.sub("", column.type))
         for column in columns
     )
+
+
+def are_plain(columns: Sequence[Column]) -> bool:
+    """Whether values of these types can leave a shard without the checks that `duck.open_export` adds."""
+    return not nests_too_deep(columns) and not any(_CHECKED.search(column.type) for column in columns)
 
 
 def leaving(columns: Sequence[Column]) -> str:

@@ -164,8 +164,8 @@ class _Room:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._fitting: set[tuple[str, int, int]] = set()
-        """Shapes that were found to keep little, with the limit and the magnitude of what they read."""
+        self._fitting: set[tuple[str | int, int, int]] = set()
+        """Queries that were found to keep little, with the limit and the magnitude of what they read."""
 
     def is_short(
         self, connections: SessionConnections, sql: str, parameters: Parameters, read: int, *, is_final: bool
@@ -178,8 +178,10 @@ class _Room:
         limit = limit_bytes(connections)
         if limit is None or read * _FITTING < limit:
             return False
-        key = ((fingerprint(sql) or (sql,))[0], limit, read.bit_length())
-        if key in self._fitting and not is_final:
+        # Other values may keep more, which only a query that can be run again may find out by itself.
+        query = hash((sql, repr(parameters))) if is_final else (fingerprint(sql) or (sql,))[0]
+        key = (query, limit, read.bit_length())
+        if key in self._fitting:
             return False
         from .appetite import kept_bytes  # Late: most databases have memory enough.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
+from functools import lru_cache
 
 from ....catalog.grouped import planned_over
 from ....catalog.model import GroupedTable
@@ -18,7 +19,7 @@ from ....sql.fingerprint import lately, number_parameters
 from ....sql.lexer import significant
 from ....sql.locking import LockTable, parse_lock, without_row_locks
 from ....sql.names import folded, name_at, object_name
-from ....sql.references import Reference, Sort, references
+from ....sql.references import Reference, References, Sort, references
 from ....sql.several import dropped_names, truncated_names
 from ....sql.statement import Statement
 from ....sql.target import name_of_target
@@ -147,7 +148,7 @@ def _read_by_query(context: Context, query: str) -> list[GroupedTable]:
     """Those that a query reads, also by way of views, macros and `query()`."""
     texts, found = [query], []
     for text in texts:  # It grows.
-        used = references(significant(text))
+        used = _references(text)
         more = [lexeme.string or "" for lexeme in used.queries]
         for one in used.names:
             if one.sort is Sort.RELATION and (table := find(context, one.name)) is not None:
@@ -156,6 +157,12 @@ def _read_by_query(context: Context, query: str) -> list[GroupedTable]:
                 more += _definitions_of(context, one)
         texts += [text for text in dict.fromkeys(more) if text not in texts]
     return found
+
+
+@lru_cache(maxsize=4)
+def _references(text: str) -> References:
+    """Remembered, since a statement is looked at once to choose its node and again to run it."""
+    return references(significant(text))
 
 
 def _definitions_of(context: Context, used: Reference) -> list[str]:
@@ -186,7 +193,7 @@ def called_macro(context: Context, sql: str) -> str | None:
     if not context.has_own_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts
-    calls = (one.name[-1].lower() for one in references(significant(sql)).names if one.sort is Sort.FUNCTION)
+    calls = (one.name[-1].lower() for one in _references(sql).names if one.sort is Sort.FUNCTION)
     return next((name for name in calls if name in temporary or context.gateway.has_macro(name)), None)
 
 

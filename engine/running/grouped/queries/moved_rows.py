@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING
 
@@ -22,7 +23,7 @@ from ....storage.rows import HANDED_IN, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ...changing.staged import arrow_moves
 from ...reading.forms import form_of
-from ...reading.fragments import MOVED_ROWS, as_planned
+from ...reading.fragments import MOVED_ROWS
 from ..connections.at_once import at_once
 
 if TYPE_CHECKING:
@@ -63,7 +64,9 @@ class MovedRows:
 
     def text(self, fragment: Fragment, shard: int) -> str:
         """What a group runs for a fragment, once it was brought what that needs."""
-        return fragment.sql(_name, lambda move: self._tables[move.name], shard)
+        is_narrowed = self._planned.plan.is_bound and bool(self._group(fragment, shard))
+        name_of = partial(_projection, fragment) if is_narrowed else _name
+        return fragment.sql(name_of, lambda move: self._tables[move.name], shard)
 
     def bring(self, fragment: Fragment) -> None:
         """Bring the groups of a fragment all that it needs of others. Raises errors.Error."""
@@ -129,7 +132,7 @@ class MovedRows:
         copies = 1 if is_dealt else len(readers)
 
         def offer(group: str) -> Offer:
-            sql = as_planned(self._leaving(move, columns, sources[group]))
+            sql = self._planned.marked(self._leaving(move, columns, sources[group]))
             with work(move.source.name, sources[group]) as done:
                 session = self._sessions.exchanging(group)
                 made = session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)
@@ -179,6 +182,13 @@ class MovedRows:
 def stand_in(fragment: Fragment) -> str:
     """A text that has the columns of a fragment in this process, and its rows if those are here."""
     return fragment.row_type or fragment.sql(_name, lambda move: f"({stand_in(move.source)})")
+
+
+def _projection(fragment: Fragment, table: Table) -> str:
+    """A table with the columns that a bound fragment mentions, which a group plans faster (`fragments.over_shards`)."""
+    text = "".join(piece for piece in fragment.pieces if isinstance(piece, str))
+    names = [quote_identifier(column.name) for column in table.columns]
+    return f"(SELECT {', '.join([name for name in names if name in text] or names[:1])} FROM {_name(table)})"
 
 
 def _name(table: Table) -> str:

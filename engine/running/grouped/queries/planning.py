@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from ....catalog.grouped import groups_for, planned_over
 from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
 from ....errors import NotSupportedError
+from ....gateway.connections.transport import are_plain
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
 from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
@@ -29,6 +30,7 @@ from ....planner.tier import Tier
 from ....types import Parameters
 from ...context import Context
 from ...explaining import check_binds
+from ...reading.fragments import as_planned
 from ..connections.sessions import GroupSessions
 from ..names.naming import called_macro
 from .binding import Binding, binds_the_same
@@ -64,6 +66,10 @@ class GroupPlan:
     def fragments(self) -> list[Fragment]:
         """Those of the plan, and those whose rows are moved to them."""
         return self.plan.all_fragments()
+
+    def marked(self, sql: str) -> str:
+        """The query of a fragment whose form is known, as it is sent to a group."""
+        return as_planned(sql, is_plain=all(are_plain(form.columns) for form in list(self.forms.values())))
 
     def places(self) -> set[int]:
         """Where they are read."""

@@ -31,7 +31,6 @@ from ....types import Parameters
 from ...context import Context
 from ...holding import is_refusal
 from ...reading import streamed
-from ...reading.fragments import as_planned
 from ...reading.learning import learn_from_run
 from ..connections import replicas
 from ..connections.answers import arrow_wanted
@@ -131,7 +130,9 @@ class GroupReads:
         group = self.node_of(shard)
         reader = self._sessions.reader(group)
         try:
-            with closing(reader.execute(group, as_planned(sql), parameters, arrow=exactly)) as result:
+            with closing(
+                reader.execute(group, self._planned.marked(sql), parameters, arrow=exactly)
+            ) as result:
                 yield from result.batches()
         except Error as error:
             raise _as_told(error) from None
