@@ -87,8 +87,8 @@ def values_of(
         values["learned"] = learned
     if plan.is_bound:
         values["estimated_bytes"] = plan.estimated_bytes
-        if costs is not None:
-            values["bytes"] = _actual_bytes(costs)
+    if costs is not None and (plan.is_bound or _actual_bytes(costs)):
+        values["bytes"] = _actual_bytes(costs)
     if plan.hints:
         values["hints"] = list(plan.hints)
     if nodes is not None:

@@ -1,11 +1,14 @@
 """Conditions on one table alone, which may drop its rows before they meet those of any other.
 
 Promises: a row dropped by one of these conditions can show in no answer, and can hold back no row that would. The
-conditions stay in the statement too. Only plain comparisons are taken: they have the same value wherever they run.
+conditions stay in the statement too. Only those are taken that have the same value wherever they run, and one that may
+fail keeps the rows for which it does: the statement itself may never evaluate it for them.
 Leaves to others: which shards a condition needs (`route.py`).
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from sqlglot import exp
 
@@ -16,14 +19,20 @@ _PLAIN = (
     *(exp.EQ, exp.NEQ, exp.GT, exp.GTE, exp.LT, exp.LTE, exp.Between, exp.In, exp.Is, exp.Like),
     *(exp.And, exp.Or, exp.Not, exp.Paren),
 )
+_COMPUTED = (*_PLAIN, exp.Func, exp.Binary, exp.Neg)
 _CONSTANT = (
     *(exp.Literal, exp.Null, exp.Boolean, exp.Cast, exp.DataType, exp.DataTypeParam, exp.Interval, exp.Var),
     *(exp.Neg, exp.Add, exp.Sub, exp.Paren, exp.Parameter, exp.Placeholder),
 )
 
 
-def own_filters(analysis: Analysis, ref: TableRef) -> list[exp.Expr]:
-    """The conditions of the statement that concern the rows of `ref` alone."""
+def own_filters(
+    analysis: Analysis, ref: TableRef, is_deterministic: Callable[[exp.Expr], bool] | None = None
+) -> list[exp.Expr]:
+    """The conditions of the statement that concern the rows of `ref` alone.
+
+    is_deterministic: whether all functions in a condition are; None to take plain comparisons only.
+    """
     scope = ref.scope
     if not isinstance(scope, exp.Select) or is_ranked(ref, scope) or ref.node.args.get("pivots"):
         return []
@@ -42,7 +51,18 @@ def own_filters(analysis: Analysis, ref: TableRef) -> list[exp.Expr]:
             holds = inner and kept and ref in refs_before(analysis, scope, join)
         if holds:
             found += conjuncts(join.args.get("on"))
-    return [part for condition in found if (part := _implied(analysis, ref, condition)) is not None]
+    filters = []
+    for condition in found:
+        if (part := _implied(analysis, ref, condition)) is not None:
+            filters.append(part)
+        elif (
+            is_deterministic
+            and _is_about(analysis, ref, condition, _COMPUTED)
+            and is_deterministic(condition)
+        ):
+            tried = exp.Try(this=exp.Coalesce(this=condition.copy(), expressions=[exp.false()]))
+            filters.append(exp.Coalesce(this=tried, expressions=[exp.true()]))
+    return filters
 
 
 def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr) -> exp.Expr | None:
@@ -57,19 +77,22 @@ def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr) -> exp.Expr
     return exp.or_(*(exp.and_(*parts) for parts in cases)) if all(cases) else None
 
 
-def _is_about(analysis: Analysis, ref: TableRef, condition: exp.Expr) -> bool:
-    return condition.find(exp.Column) is not None and _is_plain(analysis, ref, condition)
+def _is_about(
+    analysis: Analysis, ref: TableRef, condition: exp.Expr, kinds: tuple[type, ...] = _PLAIN
+) -> bool:
+    return condition.find(exp.Column) is not None and _consists_of(analysis, ref, condition, kinds)
 
 
-def _is_plain(analysis: Analysis, ref: TableRef, node: exp.Expr) -> bool:
+def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple[type, ...]) -> bool:
+    """Whether it has only columns of `ref`, constants, and operators of these kinds."""
     if isinstance(node, exp.Column):
         return resolve(analysis, ref.scope, node) is ref
     if node.find(exp.Column) is None:
         return all(isinstance(part, _CONSTANT) for part in node.walk())
     if isinstance(node, exp.In) and not node.expressions:
         return False
-    return isinstance(node, _PLAIN) and all(
-        _is_plain(analysis, ref, child) for child in node.iter_expressions()
+    return isinstance(node, kinds) and all(
+        _consists_of(analysis, ref, child, kinds) for child in node.iter_expressions()
     )
 
 

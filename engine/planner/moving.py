@@ -109,16 +109,21 @@ def width(kind: str) -> int:
 
 
 class Leavings:
-    """How each reference of one statement would leave its shards. Asked once for each, and remembered."""
+    """How each reference of one statement would leave its shards. Asked once for each, and remembered.
 
-    def __init__(self, query: Query, moving: Moving) -> None:
+    is_deterministic: as in `own_filters`.
+    """
+
+    def __init__(
+        self, query: Query, moving: Moving, is_deterministic: Callable[[exp.Expr], bool] | None = None
+    ) -> None:
         self.analysis = query.analysis
         self.conditions = query.conditions
         self.routes = query.routes
         self.moving = moving
         self._links = [*filter(same_values, [*self.conditions.links, *correlations(self.analysis)])]
         self._mentioned = mentioned_names(self.analysis)
-        self._filters = {ref: own_filters(self.analysis, ref) for ref in self.analysis.refs}
+        self._filters = {ref: own_filters(self.analysis, ref, is_deterministic) for ref in self.analysis.refs}
 
     def rows(self, ref: TableRef) -> float:
         """About how many rows of a reference its own conditions leave."""

@@ -28,6 +28,7 @@ from .parsing import DIALECT
 from .plan import Plan, TableRoute
 from .pruning import prune, prune_by_key
 from .query import Query
+from .rewrite.names import is_repeatable
 from .rewrite.rules import rewrite
 from .route import RefRouter, routers, single_shard
 from .split import split
@@ -237,7 +238,7 @@ def _gathered(
     analysis = query.analysis
     leaving = None
     if moving is not None and binder.same_meaning(analysis.text, analysis.root.sql(dialect=DIALECT)):
-        leaving = Leavings(query, moving).gathered
+        leaving = Leavings(query, moving, lambda condition: is_repeatable(condition, binder)).gathered
     plan = gather(analysis, query.routes, catalog.version, reason, pushed, leaving)
     if _shows_its_text(analysis):
         columns = binder.describe(analysis.text)
