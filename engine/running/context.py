@@ -195,6 +195,14 @@ class Context:
         """Run another statement of the session, as a part of the one that runs. Raises errors.Error."""
         return self._run(self, Statement(sql), parameters)
 
+    def run_for(self, wants_arrow: WantsArrow | None, sql: str, parameters: Parameters = None) -> Result:
+        """As `run`, with rows in the form that the caller needs instead of the client's. Raises errors.Error."""
+        wanted, self.wants_arrow = self.wants_arrow, wants_arrow
+        try:
+            return self.run(sql, parameters)
+        finally:
+            self.wants_arrow = wanted
+
     def _has_more_functions(self) -> bool:
         """Whether there may be functions that did not come with DuckDB."""
         return self.has_own_macros or self.gateway.has_foreign_functions or self.gateway.has_macros

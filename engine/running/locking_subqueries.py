@@ -69,10 +69,8 @@ def run_locking_subquery(context: Context, statement: Statement, parameters: Par
     )
     is_alone = context.connections.transactions.explicit is None
     with own_transaction(context) if is_alone else nullcontext(), at_position(None):
-        wants_arrow, context.wants_arrow = context.wants_arrow, None
-        locked = context.run(query, parameters_in(query, parameters))
+        locked = context.run_for(None, query, parameters_in(query, parameters))
         rows = _Rows(locked.columns, locked.fetchall())
-        context.wants_arrow = wants_arrow
         rest = reader.text
         for start, end, text in sorted(_edits(reader, opening, closing, rows), reverse=True):
             rest = rest[:start] + text + rest[end:]

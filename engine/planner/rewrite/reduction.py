@@ -2,9 +2,9 @@
 
 In `… FROM part, lineitem, orders WHERE p_partkey = l_partkey AND p_name LIKE '%green%' AND o_orderkey = l_orderkey`
 only the lines of green parts matter: `l_partkey IN (SELECT p_partkey FROM part WHERE p_name LIKE '%green%')` follows
-from the conditions and says so. DuckDB, which takes the distinct values of the first shard for those of all, thinks
-that such joins give several times the rows that they do, and builds its hash tables on the wrong side. Measured on
-TPC-H over four shards: query 9 goes from 1.5–1.9 to 1.1 of one DuckDB.
+from the conditions and says so. Over unions of shards DuckDB expects such joins to give several times the rows that
+they do, and builds its hash tables on the wrong side. Measured on TPC-H over four shards: query 9 goes from 1.5–1.9 to
+1.1 of one DuckDB.
 
 What is added costs a second look at the smaller table. It pays only where DuckDB cannot tell how few rows the filter
 leaves, and where there is another large table to build on by mistake; on the other queries of TPC-H it was tried and

@@ -56,11 +56,7 @@ def rows_of(context: Context, connection: duck.Connection, table: Outlined) -> I
     if context.gateway.find_grouped(table.name) is None:
         yield f"{HOME}.{name}"
         return
-    wanted, context.wants_arrow = context.wants_arrow, exactly
-    try:
-        result = context.run(f"SELECT {leaving(table.columns)} FROM {name}")
-    finally:
-        context.wants_arrow = wanted
+    result = context.run_for(exactly, f"SELECT {leaving(table.columns)} FROM {name}")
     with (
         closing(result),
         result.fetch_record_batch() as rows,

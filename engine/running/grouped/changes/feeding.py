@@ -80,11 +80,7 @@ def carried_answer(context: Context, query: str, parameters: Parameters) -> tupl
 
 def answer(context: Context, query: str, parameters: Parameters) -> Result:
     """The rows of a query as Arrow, which need no connection any more. Raises errors.Error."""
-    wanted, context.wants_arrow = context.wants_arrow, exactly
-    try:
-        result = context.run(query, parameters)
-    finally:
-        context.wants_arrow = wanted
+    result = context.run_for(exactly, query, parameters)
     if not result.keep(BATCH_ROWS):
         result.move(context.gateway.scratch.path)
     result.check()

@@ -146,11 +146,7 @@ def _batches(context: Context, job: GroupLoad) -> Generator[pa.RecordBatch]:
     if job.is_here:
         yield from duck.arrow_stream(context.connections.gateway, query, parameters, _BATCH_ROWS)
         return
-    wanted, context.wants_arrow = context.wants_arrow, exactly
-    try:
-        result = context.run(query, parameters)
-    finally:
-        context.wants_arrow = wanted
+    result = context.run_for(exactly, query, parameters)
     with closing(result):
         if context.group_sessions is not None and context.group_sessions.begun:
             result.move(context.gateway.scratch.path)  # The groups that give the rows are to take them.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from functools import lru_cache
 
 from ....catalog.grouped import planned_over
@@ -40,7 +40,7 @@ _UPKEEP = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE", "CHECKPO
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
 
-class _KnownReads(dict[Hashable, Sequence[GroupedTable]]):
+class _KnownReads(dict[Hashable, Iterator, Sequence[GroupedTable]]):
     """What `read_by_change` has found in a database, by the shape of the text and all else that it depends on."""
 
     def __init__(self, _gateway: Gateway) -> None:
@@ -146,17 +146,21 @@ def _has_own_definitions(context: Context) -> bool:
 
 def _read_by_query(context: Context, query: str) -> list[GroupedTable]:
     """Those that a query reads, also by way of views, macros and `query()`."""
-    texts, found = [query], []
+    names = (one for text in texts_reached(context, query) for one in _references(text).names)
+    return [table for one in names if one.sort is Sort.RELATION and (table := find(context, one.name))]
+
+
+def texts_reached(context: Context, query: str) -> Iterator[str]:
+    """A query, and the texts of the views, macros and `query()` calls that it uses, directly or not."""
+    texts = [query]
     for text in texts:  # It grows.
+        yield text
         used = _references(text)
         more = [lexeme.string or "" for lexeme in used.queries]
         for one in used.names:
-            if one.sort is Sort.RELATION and (table := find(context, one.name)) is not None:
-                found.append(table)
-            elif one.sort in (Sort.RELATION, Sort.FUNCTION):
+            if one.sort is Sort.FUNCTION or (one.sort is Sort.RELATION and find(context, one.name) is None):
                 more += _definitions_of(context, one)
         texts += [text for text in dict.fromkeys(more) if text not in texts]
-    return found
 
 
 @lru_cache(maxsize=4)

@@ -26,6 +26,7 @@ from ....sql.pivots import most_columns
 from ....storage import duck
 from ....types import Parameters, quote_string
 from ...context import Context
+from ..names.naming import texts_reached
 
 _MOST_TYPES = 4096
 _MOST_PIVOT_COLUMNS = 64
@@ -56,7 +57,7 @@ class Binding:
 
     def export(self, sql: str, parameters: Parameters) -> str:
         """The bound plan of a query as SQL. Raises UnsupportedError, also for a query with a mistake."""
-        if most_columns(sql) > _MOST_PIVOT_COLUMNS:
+        if max(map(most_columns, texts_reached(self._context, sql))) > _MOST_PIVOT_COLUMNS:
             raise UnsupportedError(f"a PIVOT has more than {_MOST_PIVOT_COLUMNS} columns")
         with self._asking() as connection:
             ((was_enabled,),) = duck.rows(

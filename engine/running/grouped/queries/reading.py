@@ -173,11 +173,7 @@ def run_query(
 
 
 def _pivot_values(context: Context, query: str) -> list[str]:
-    wanted, context.wants_arrow = context.wants_arrow, None
-    try:
-        return [value for (value,) in context.run(query).fetchall()]
-    finally:
-        context.wants_arrow = wanted
+    return [value for (value,) in context.run_for(None, query).fetchall()]
 
 
 def _first_rows(

@@ -1,0 +1,93 @@
+"""Queries are pushed down however they reach their tables, and the fallback moves only what a query uses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from unittest.mock import patch
+
+import pytest
+
+from duckraft.engine.errors import Error, NotSupportedError
+from duckraft.engine.planner.distributed.operators import UnsupportedError
+from duckraft.engine.running.grouped.queries.binding import Binding
+from tests.engine.planner.distributed.checking import analyzed, check, misestimated
+from tests.engine.running.grouped.both import Both, opened
+
+ROWS = 5000
+FEW_BYTES = 2000
+"""Less than one column of all rows."""
+
+
+@pytest.fixture
+def events() -> Iterator[Both]:
+    with opened("east", "west") as both:
+        columns = "(id BIGINT, kind VARCHAR, payload VARCHAR, took INTERVAL)"
+        both.create("events", columns, "SHARD BY HASH (id) ON GROUPS (east, west)")
+        values = "range, 'K' || range % 100, repeat('x', 200), to_seconds(range)"
+        both.change(f"INSERT INTO events SELECT {values} FROM range({ROWS})")
+        yield both
+
+
+def define(both: Both, sql: str) -> None:
+    both.session.execute(sql)
+    both.plain.execute(sql)
+
+
+@pytest.mark.parametrize("temporary", ["", "TEMP"])
+def test_views_and_macros_are_pushed_down(events: Both, temporary: str) -> None:
+    define(events, f"CREATE {temporary} MACRO digit(x) AS x % 10")
+    define(events, f"CREATE {temporary} VIEW digits AS SELECT digit(id) AS d, payload FROM events")
+    define(events, f"CREATE {temporary} MACRO below(n) AS TABLE FROM digits WHERE d < n")
+    sql = "SELECT d, sum(length(payload)) FROM below(3) GROUP BY d"
+    check(events, sql)
+    assert analyzed(events, sql)["bytes"] < FEW_BYTES
+
+
+def test_a_table_sharded_by_directory_is_joined(events: Both) -> None:
+    directory = "DIRECTORY (kind) (SHARD 0 VALUES ('K1', 'K2'), DEFAULT SHARD 1) ON GROUPS (east, west)"
+    events.create("kinds", "(kind VARCHAR, weight INTEGER)", f"SHARD BY {directory}")
+    events.change("INSERT INTO kinds VALUES ('K1', 1), ('K2', 2), ('K3', 3), (NULL, 4)")
+    sql = "SELECT kind, sum(weight * id) FROM kinds LEFT JOIN events USING (kind) GROUP BY kind"
+    for seed in range(4):
+        with misestimated(seed):
+            check(events, sql)
+    assert analyzed(events, sql.replace("LEFT ", ""))["bytes"] < 3 * FEW_BYTES
+
+
+def test_postgresqls_dialect_is_pushed_down(events: Both) -> None:
+    events.session.execute("SET dialect = 'postgresql'")
+    sql = "SELECT id / 2000 AS part, count(*) FROM events WHERE kind ~ '^K1' GROUP BY 1 ORDER BY 1"
+    assert events.session.execute(sql).fetchall() == [(0, 220), (1, 220), (2, 110)]
+    assert analyzed(events, sql)["bytes"] < FEW_BYTES
+
+
+def test_the_fallback_moves_only_the_columns_and_rows_that_are_used(events: Both) -> None:
+    sql = "WITH few AS (SELECT id FROM events WHERE lower(kind) = 'k7') SELECT median(id) FROM few"
+    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+        events.check(sql)
+        assert not events.session.context.execution.plan.is_bound
+        assert analyzed(events, sql)["bytes"] < FEW_BYTES
+
+
+def test_a_filter_of_the_fallback_does_not_fail_for_rows_that_the_query_excludes(events: Both) -> None:
+    sql = (
+        "SELECT count(*) FROM events WHERE id IN (SELECT 7) AND kind = 'K7' AND CAST(kind[2:] AS INTEGER) = 7"
+    )
+    events.change("INSERT INTO events (id, kind) VALUES (-1, 'no number')")
+    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+        events.check(sql)
+        events.check(sql.replace("kind[2:]", "substr(kind, 2)"))
+
+
+def test_a_wide_pivot_in_a_temporary_view_is_refused_instead_of_exported_for_minutes(events: Both) -> None:
+    kinds = ", ".join(f"'K{number}'" for number in range(100))
+    define(events, f"CREATE TEMP VIEW wide AS PIVOT (SELECT kind FROM events) ON kind IN ({kinds})")
+    with pytest.raises(NotSupportedError) as raised:
+        events.session.execute("SELECT K7 FROM wide")
+    assert "PIVOT" in raised.value.detail
+
+
+def test_intervals_are_checked_before_they_leave_a_group(events: Both) -> None:
+    check(events, "SELECT max(took) FROM events")
+    with pytest.raises(Error, match="292 years"):
+        events.session.execute("SELECT id, to_hours(3000000 + id) FROM events").fetchall()
