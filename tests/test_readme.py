@@ -35,5 +35,5 @@ def test_the_first_commands_and_then_the_python_run_on_one_database(tmp_path: Pa
 
 def test_the_readme_lists_the_commands_that_ci_runs() -> None:
     marked = dict(re.findall(r"^<!-- ci: (\w+) -->\n```sh\n(.+)\n```$", README, re.MULTILINE))
-    assert list(marked) == ["install", "tour", "tests"]
+    assert list(marked) == ["install", "tests", "tour"]
     assert all(marked[name].startswith("python3 -m venv .venv && ") for name in ("install", "tests"))

@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from itertools import groupby
 
 from duckraft.engine.access.rights import Right
-from duckraft.engine.admin.command import Command
 from duckraft.engine.admin.commands import show
 from duckraft.engine.admin.registry import COMMANDS
 from duckraft.engine.system_tables.everywhere import OF_A_NODE
@@ -16,25 +15,21 @@ from duckraft.engine.system_tables.table import Shown, SystemTable
 _COMMANDS = """\
 # Admin commands
 
-Statements that any client can send. `HELP` lists them with an example of each, `HELP KILL` those that begin so. In
-their grammar, words in capitals stand as they are, `[ ]` may be left out, `|` parts alternatives, and `…` is what SQL
-allows there. A name that is no word stands in double quotes: `DRAIN NODE "db-3"`. The right in parentheses is what a
-user needs who is no superuser; see `GRANT … ON SYSTEM`. [Sharding](sharding.md#clauses) has the clauses of
-`CREATE TABLE`, [Transactions](transactions.md) has `BEGIN`, `LOCK` and their like, [Settings](settings.md) what `SET`
-and `SET CLUSTER` take.
+Admin commands are SQL statements that inspect and operate a database or cluster. Any client can send them. `HELP` lists
+each command with its description, an example and the privilege that it requires:
 
-## System tables
+```sql
+HELP KILL;
+SHOW STATEMENTS ORDER BY total_ms DESC LIMIT 10;
+```
 
-`SHOW name [WHERE …] [ORDER BY …] [LIMIT …]` reads the [system table](system-tables.md) of that name:
-
-    SHOW SESSIONS WHERE state <> 'idle' ORDER BY statement_at
-    SHOW STATEMENTS ORDER BY total_ms DESC LIMIT 10
-
-Some have other names, too, or only another one:
+`SHOW name [WHERE …] [ORDER BY …] [LIMIT …]` queries the [system table](system-tables.md) of that name. Aliases:
 {}
 
-These words are reserved. Of a table of yours that is called like one, `DESCRIBE` tells the columns, or `SHOW` with its
-name in double quotes. Only `ARCHIVE`, `BACKUPS`, `CERTIFICATES`, `COMMITS` and `STANDBY` give way to such a table.
+These names are reserved after `SHOW`. For your own table of such a name, use `DESCRIBE` or double quotes. Only
+`ARCHIVE`, `BACKUPS`, `CERTIFICATES`, `COMMITS` and `STANDBY` resolve to your table first.
+
+In the syntax below, `[ ]` is optional and `|` separates alternatives. Quote names as in SQL: `DRAIN NODE "db-3"`.
 """
 
 _ELSEWHERE = {"Sharding", "Locks", "Transactions"}
@@ -43,15 +38,18 @@ _ELSEWHERE = {"Sharding", "Locks", "Transactions"}
 _TABLES = """\
 # System tables
 
-Tables of the schema `duckraft`, which queries can read, filter and join like others; they are filled anew for each
-statement. [`SHOW SESSIONS`](admin.md#system-tables) is short for `FROM duckraft.sessions`. Columns without a type are
-`VARCHAR`. Where there are users, those marked MONITOR need that right.
+The tables in the schema `duckraft` show the current state of the database. Query them like any other table, or with
+[`SHOW`](admin.md). `DESCRIBE` gives the column types. Tables marked (MONITOR) require that privilege.
 
-In a cluster some tables tell of the node that is asked:
+```sql
+SELECT table_name, shard, rows FROM duckraft.shards ORDER BY rows DESC;
+```
+
+In a cluster, these tables describe only the node that you are connected to:
 {}
-With `all_` before its name, each of them has the rows of all nodes: `FROM duckraft.all_sessions` (MONITOR). Its first
-columns are `node` and `node_error`, which says why a node has not answered within half a second. The node that an event
-is about is `about_node` there.
+With the prefix `all_`, as in `duckraft.all_sessions` (MONITOR), they cover all nodes and start with the columns `node`
+and `node_error`, which says why a node did not answer within half a second. `all_events` has the subject of an event in
+`about_node`.
 """
 
 
@@ -62,8 +60,8 @@ def commands_page() -> str:
     told = [one for one in COMMANDS if not one.lists and one.group not in _ELSEWHERE]
     commands = sorted(told, key=lambda one: groups.index(one.group))
     for group, members in groupby(commands, key=lambda one: one.group):
-        rows = "".join(map(_command, members))
-        parts.append(f"## {group}\n\n| Command | What it does |\n|---|---|\n{rows}")
+        rows = "".join(f"    {one.notation}\n" for one in members)
+        parts.append(f"## {group}\n\n{rows}")
     return "\n".join(parts)
 
 
@@ -83,11 +81,6 @@ def _listed(names: Iterable[str]) -> str:
     return textwrap.fill(f"{', '.join(names)}.", 120, break_long_words=False, break_on_hyphens=False)
 
 
-def _command(command: Command) -> str:
-    notation = command.notation.replace("|", "\\|")
-    return f"| `{notation}` | {command.help}{_needed(command.right)} |\n"
-
-
 def _needed(right: Right | None) -> str:
     return "" if right is None else f" ({right})"
 
@@ -98,11 +91,11 @@ def _table(table: SystemTable) -> str:
     if like:
         others = "".join(f"`{one.name}` ({one.meaning}) and " for one in own)
         return f"{head} Its columns are {others}those of [`{like}`](#{like}).\n"
-    rows = "".join(
-        f"| {', '.join(map(_column, members))} | {meaning} |\n"
+    columns = (
+        f"{', '.join(f'`{one.name}`' for one in members)}: {meaning}.\n"
         for meaning, members in groupby(own, key=lambda one: one.meaning)
     )
-    return f"{head}\n\n| Column | Meaning |\n|---|---|\n{rows}"
+    return f"{head}\n\n{''.join(f'- {one}' for one in columns)}"
 
 
 def _columns(table: SystemTable) -> tuple[tuple[Shown, ...], str]:
@@ -113,7 +106,3 @@ def _columns(table: SystemTable) -> tuple[tuple[Shown, ...], str]:
         if table.columns[-len(other.columns) :] == other.columns:
             return table.columns[: -len(other.columns)], other.name
     return table.columns, ""
-
-
-def _column(column: Shown) -> str:
-    return f"`{column.name}`" if column.type == "VARCHAR" else f"`{column.name} {column.type}`"

@@ -13,33 +13,37 @@ from duckraft.engine.monitoring.system_metrics import SYSTEM_METRICS
 _HEAD = """\
 # Metrics
 
-Each node has these about itself: for Prometheus at `/metrics` of its [page](monitoring.md#the-page-for-browsers), for
-SQL in `duckraft.metrics`. Names with `_total` are counters since the process began, the one with `duration` is a
-histogram, all others are gauges.
+Each node exports metrics about itself: for Prometheus at `/metrics` on the [dashboard's](monitoring.md) address, and in
+the table `duckraft.metrics`. The `# HELP` lines at `/metrics` describe each metric.
+
+```sql
+SHOW METRICS WHERE name = 'duckraft_statements_total';
+```
+
+Names that end in `_total` are counters since the process started, the statement duration is a histogram, and all others
+are gauges. Labels are listed in braces below.
 
 | Question | PromQL |
 |---|---|
 """
 
 _QUESTIONS = {
-    "statements a second": "sum(rate(duckraft_statements_total[1m]))",
-    "the duration that 95 % of statements do not exceed": (
+    "throughput in statements per second": "sum(rate(duckraft_statements_total[1m]))",
+    "95th percentile of latency": (
         "histogram_quantile(0.95, sum by (le) (rate(duckraft_statement_duration_seconds_bucket[5m])))"
     ),
-    "the share of statements that fail": (
-        "sum(rate(duckraft_errors_total[5m])) / sum(rate(duckraft_statements_total[5m]))"
-    ),
-    "the share of transactions that commit": (
+    "error rate": ("sum(rate(duckraft_errors_total[5m])) / sum(rate(duckraft_statements_total[5m]))"),
+    "commit rate": (
         'sum(rate(duckraft_transactions_total{outcome="committed"}[5m]))'
         " / sum(rate(duckraft_transactions_total[5m]))"
     ),
-    "the lag of the slowest replica": "max(duckraft_replica_lag_seconds)",
+    "replication lag": "max(duckraft_replica_lag_seconds)",
 }
 
 _GROUPS: tuple[tuple[str, Iterable[Metric[Any]]], ...] = (
     ("Statements", STATEMENT_METRICS),
-    ("The database and its cluster", DATABASE_METRICS),
-    ("The process and its machine", SYSTEM_METRICS),
+    ("Database and cluster", DATABASE_METRICS),
+    ("Process and machine", SYSTEM_METRICS),
 )
 
 
@@ -48,9 +52,10 @@ def page() -> str:
     questions = "".join(f"| {question} | `{query}` |\n" for question, query in _QUESTIONS.items())
     parts = [_HEAD + questions]
     for group, metrics in _GROUPS:
-        rows = "\n".join(
-            f"| `{one.name}` | {', '.join(f'`{label}`' for label in one.labels)} | {one.help} |"
-            for one in metrics
-        )
-        parts.append(f"## {group}\n\n| Metric | Labels | Meaning |\n|---|---|---|\n{rows}\n")
+        rows = "".join(f"    {_series(one)}\n" for one in metrics)
+        parts.append(f"## {group}\n\n{rows}")
     return "\n".join(parts)
+
+
+def _series(metric: Metric[Any]) -> str:
+    return f"{metric.name}{{{','.join(metric.labels)}}}" if metric.labels else metric.name

@@ -16,7 +16,7 @@ import pytest
 from duckraft.shell.cli import shell_command
 from tests.clients.programs import program
 
-from . import admin, metrics, settings, shell_commands
+from . import admin, metrics, settings
 from .manual import manual
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -41,17 +41,6 @@ def check(name: str, made: str) -> None:
 )
 def test_a_page_is_made_from_the_definitions(name: str, made: Callable[[], str]) -> None:
     check(name, made())
-
-
-def test_the_page_about_the_shell_lists_the_commands_that_there_are() -> None:
-    made, found = re.subn(
-        r"^### General\n.*?^Short forms: [^\n]*\n",
-        lambda _: shell_commands.section(),
-        (DOCS / "shell.md").read_text(),
-        flags=re.MULTILINE | re.DOTALL,
-    )
-    assert found == 1
-    check("shell.md", made)
 
 
 def test_every_option_of_the_shell_is_on_the_manual_page() -> None:

@@ -142,13 +142,11 @@ ROWS = {
     "memory": Row(
         "least `memory_limit` to sort 3 million rows of 64 shards", "memory sort --shards 64", _memory, 1.5
     ),
-    "printing": Row(
-        "a table that fits the terminal: processor time", "output table --runs 7", _printing, 1.5
-    ),
+    "printing": Row("printing a table in the shell: CPU time", "output table --runs 7", _printing, 1.5),
     "tpch": Row("TPC-H, scale 1, embedded", "tpch", _tpch),
-    "point": Row("a row by its key, embedded", "point", _point),
-    "route": Row("planning that, for a new literal", "route --iterations 1000", _route),
-    "inserts": Row("a single row inserted, on disk, 8 shards", "write --sessions 1 --rows 1000", _inserts),
+    "point": Row("point read, embedded", "point", _point),
+    "route": Row("planning a point read with a new literal", "route --iterations 1000", _route),
+    "inserts": Row("single-row insert, on disk, 8 shards", "write --sessions 1 --rows 1000", _inserts),
 }
 
 
