@@ -29,5 +29,5 @@ def test_a_script_prints_the_same_over_a_server(script: Path) -> None:
 def test_the_manual_has_the_count() -> None:
     names = {script.stem for script in SCRIPTS}
     assert {*DIFFERENT_OVER_SERVER, *OF_THIS_PROCESS} <= names
-    page = (Path(__file__).parents[2] / "docs" / "duckdb-python.md").read_text()
+    page = (Path(__file__).parents[2] / "docs" / "python.md").read_text()
     assert f"{len(names) - len(DIFFERENT)} of {len(names)}" in page
