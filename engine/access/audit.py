@@ -64,9 +64,9 @@ class AuditLog:
             try:
                 self._file.append(entry, durable=event == "statement")
             except OSError as error:
-                problem = file_error(error, "the audit log cannot be written")
+                problem = file_error(error, "could not write the audit log")
                 raise OperationalError(
                     problem.message,
                     sqlstate=problem.sqlstate,
-                    hint="What was to be recorded was done. Make room on the disk of the database.",
+                    hint="The operation itself was carried out. Free some space on the database's disk.",
                 ) from None

@@ -43,7 +43,7 @@ def access_from_json(value: Any) -> Access:
     owners = {_object(each["object"]): _text(each["role"]) for each in _list(value["owners"])}
     made = value.get("made", 0)
     if not isinstance(made, int):
-        raise ValueError("the count of roles is not a number")
+        raise ValueError("role count is not a number")
     return Access({role.name: role for role in roles}, grants, owners, made)
 
 
@@ -86,7 +86,7 @@ def _role_from_json(value: Any) -> Role:
 
 def _limit(value: Any) -> int | None:
     if value is not None and (not isinstance(value, int) or isinstance(value, bool)):
-        raise ValueError(f"found {value!r} where a limit should be")
+        raise ValueError(f"expected a limit, found {value!r}")
     return value
 
 
@@ -95,7 +95,7 @@ def _verifier(text: Any) -> Verifier:
 
     found = Verifier.parse(_text(text))
     if found is None:
-        raise ValueError("a verifier of a password cannot be read")
+        raise ValueError("invalid password verifier")
     return found
 
 
@@ -106,17 +106,17 @@ def _object(value: Any) -> Object:
 
 def _list(value: Any) -> list[Any]:
     if not isinstance(value, list):
-        raise ValueError(f"found {value!r} where a list should be")
+        raise ValueError(f"expected a list, found {value!r}")
     return value
 
 
 def _text(value: Any) -> str:
     if not isinstance(value, str):
-        raise ValueError(f"found {value!r} where a text should be")
+        raise ValueError(f"expected a string, found {value!r}")
     return value
 
 
 def _boolean(value: Any) -> bool:
     if not isinstance(value, bool):
-        raise ValueError(f"found {value!r} where true or false should be")
+        raise ValueError(f"expected true or false, found {value!r}")
     return value

@@ -17,9 +17,10 @@ def check_exposure(hosts: Iterable[str], has_users: bool, told: bool) -> None:
     exposed = [host for host in hosts if not is_loopback(host)]
     if exposed and not has_users and not told:
         raise ProgrammingError(
-            f'"{exposed[0]}" can be reached from other machines, and no users are defined: anybody could do anything',
+            f'"{exposed[0]}" is reachable from other machines, but no users are defined: anyone would have '
+            "full access",
             sqlstate="28000",
-            hint="CREATE USER … PASSWORD '…' first, listen on 127.0.0.1, or start with --allow-anyone.",
+            hint="Run CREATE USER … PASSWORD '…' first, listen on 127.0.0.1, or start with --allow-anyone.",
         )
 
 

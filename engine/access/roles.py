@@ -180,7 +180,7 @@ class Access:
                 sqlstate="2BP01",
                 detail=f"owner of {kind.lower()} {schema}.{known}"
                 + (f" and {len(owned) - 1} more" if owned[1:] else ""),
-                hint="Give them to another role: ALTER TABLE … OWNER TO …, or drop them.",
+                hint="Reassign the objects with ALTER TABLE … OWNER TO …, or drop them.",
             )
         roles = {
             other.name: replace(other, members_of=other.members_of - {role.name})
@@ -212,7 +212,7 @@ class Access:
             raise ProgrammingError(
                 f'role "{other.name}" is a member of role "{role.name}"',
                 sqlstate="0LP01",
-                hint="Memberships must not be a circle.",
+                hint="Role memberships cannot be circular.",
             )
         return self.with_role(replace(role, members_of=role.members_of | {other.name}))
 

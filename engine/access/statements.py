@@ -197,7 +197,7 @@ def _role(words: Words, verb: str) -> CreateRole | AlterRole | SetForRole | Drop
         changes, groups = _options(words)
         if groups:
             raise ProgrammingError(
-                "ALTER USER takes no IN ROLE", sqlstate="42601", hint="GRANT role TO role."
+                "ALTER USER does not accept IN ROLE", sqlstate="42601", hint="Use GRANT role TO role."
             )
         return AlterRole(name, changes)
     is_user = words.take("USER")
@@ -255,7 +255,7 @@ def _password(words: Words) -> str | None:
     if lexeme is None or lexeme.kind is not Kind.STRING or not lexeme.text.startswith("'"):
         # Not `words.error()`, which would show what stands there.
         raise ProgrammingError(
-            "a password is a text between single quotes", sqlstate="42601", position=words.position
+            "password must be a single-quoted string", sqlstate="42601", position=words.position
         )
     return words.string()
 
@@ -286,7 +286,7 @@ def _time(words: Words) -> datetime | None:
         raise ProgrammingError(
             f'invalid time: "{text}"',
             sqlstate="22007",
-            hint="VALID UNTIL '2030-01-31 12:00+01', or 'infinity'. Without a zone it is UTC.",
+            hint="Use VALID UNTIL '2030-01-31 12:00+01' or 'infinity'. The default time zone is UTC.",
             position=position,
         ) from None
     return found if found.tzinfo is not None else found.replace(tzinfo=UTC)
@@ -354,7 +354,7 @@ def _of_all(words: Words, named: list[str], kind: str, gives: bool) -> GrantOfAl
     if not gives or any(name.upper() not in _OF_ALL[kind] for name in named):
         raise NotSupportedError(
             f"{'GRANT' if gives else 'REVOKE'} {', '.join(named).upper()} ON {kind} is not supported",
-            hint=f"All roles have {_OF_ALL[kind][0]}. GRANT DEFINE ON SYSTEM lets one create.",
+            hint=f"All roles have {_OF_ALL[kind][0]}. Use GRANT DEFINE ON SYSTEM to allow creating objects.",
         )
     return GrantOfAll(_receivers(words, gives))
 
@@ -385,7 +385,9 @@ def _table_rights(named: list[str]) -> tuple[TableRight, ...]:
 def _no_such_right(named: list[str], target: str, known: list[str]) -> ProgrammingError:
     wrong = next(name for name in named if name.upper() not in known)
     return ProgrammingError(
-        f'"{wrong}" is no right on {target}', sqlstate="0LP01", hint=f"There are {', '.join(known)}, and ALL."
+        f'invalid privilege "{wrong}" for {target}',
+        sqlstate="0LP01",
+        hint=f"Valid privileges: {', '.join(known)}, ALL.",
     )
 
 

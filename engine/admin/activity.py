@@ -128,16 +128,16 @@ class Activity:
         known = self._gateway.transactions.active.get(identifier)
         if known is not None and known.state is State.PREPARED:
             raise ProgrammingError(
-                f'transaction "{identifier}" is prepared: no session is in it that could roll it back',
+                f'cannot kill prepared transaction "{identifier}"',
                 sqlstate="55000",
-                hint="ROLLBACK PREPARED ends it. SHOW TRANSACTIONS has its name.",
+                hint="Use ROLLBACK PREPARED with the name from SHOW TRANSACTIONS.",
             )
         member = self._other(identifier, by, in_transaction=True)
         member.end_transaction(
             QueryCanceledError(
-                "the transaction was ended by KILL TRANSACTION",
+                "transaction aborted by KILL TRANSACTION",
                 sqlstate="57014",
-                hint="It was rolled back. Send ROLLBACK, then begin again.",
+                hint="Run ROLLBACK, then retry the transaction.",
             )
         )
 
@@ -163,15 +163,15 @@ class Activity:
         if member is None or (in_transaction and member.transaction is None):
             what = "transaction" if in_transaction else "session or transaction"
             raise ProgrammingError(
-                f'there is no {what} "{identifier}"',
+                f'{what} "{identifier}" does not exist',
                 sqlstate="42704",
-                hint="SHOW TRANSACTIONS and SHOW SESSIONS list transactions and sessions with their ids.",
+                hint="SHOW TRANSACTIONS and SHOW SESSIONS list the IDs.",
             )
         if by and member.name == by:
             raise ProgrammingError(
-                "a session cannot kill what it runs itself",
+                "cannot kill the current session or its transaction",
                 sqlstate="42809",
-                hint="ROLLBACK ends a transaction; closing the connection ends a session.",
+                hint="Use ROLLBACK to end the transaction, or disconnect to end the session.",
             )
         return member
 

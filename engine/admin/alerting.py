@@ -99,10 +99,10 @@ class Alerting(Activity):
                 raise ProgrammingError(
                     f'alert "{name}" already exists',
                     sqlstate="42710",
-                    hint="CREATE OR REPLACE ALERT takes its place, ALTER ALERT changes a part of it.",
+                    hint="Use CREATE OR REPLACE ALERT or ALTER ALERT.",
                 )
             if len(known) >= RULES_MAX and rule.key not in known:
-                raise ProgrammingError(f"there are {RULES_MAX} alerts already", sqlstate="54000")
+                raise ProgrammingError(f"cannot have more than {RULES_MAX} alerts", sqlstate="54000")
             return rules.with_rule(rule)
 
         self._change(with_rule)
@@ -143,9 +143,9 @@ class Alerting(Activity):
         """Give a built-in rule its first form again. Raises ProgrammingError (42704) if there is no such one."""
         if name.lower() not in BUILT_IN:
             raise ProgrammingError(
-                f'there is no built-in alert "{name}"',
+                f'built-in alert "{name}" does not exist',
                 sqlstate="42704",
-                hint=f"There are {', '.join(BUILT_IN)}.",
+                hint=f"Built-in alerts: {', '.join(BUILT_IN)}.",
             )
         self._change(lambda rules: rules.with_first(name.lower()))
 
@@ -197,4 +197,6 @@ class Alerting(Activity):
 
 
 def _unknown(name: str) -> ProgrammingError:
-    return ProgrammingError(f'there is no alert "{name}"', sqlstate="42704", hint="SHOW ALERTS lists them.")
+    return ProgrammingError(
+        f'alert "{name}" does not exist', sqlstate="42704", hint="SHOW ALERTS lists the alerts."
+    )

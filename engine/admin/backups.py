@@ -101,7 +101,7 @@ def _clause(word: str, value: T | None, written: Callable[[T], str]) -> str:
 
 def _name(text: str) -> str:
     """A name as SQL writes it, and nothing behind it. Raises ProgrammingError."""
-    words = Words(text, 'A table is named as in SQL: orders, sales.orders, "Order lines".')
+    words = Words(text, 'Write the table name as in SQL: orders, sales.orders, "Order lines".')
     parts = words.qualified_name()
     words.finish()
     return ".".join(map(quote_identifier, parts))

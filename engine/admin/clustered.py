@@ -15,8 +15,8 @@ def cluster_of(gateway: Gateway) -> Cluster:
     """The cluster of a database. Raises OperationalError (55000) if it has none."""
     if gateway.cluster is None:
         raise OperationalError(
-            "this database belongs to no cluster",
+            "this database is not part of a cluster",
             sqlstate="55000",
-            hint="`duckraft cluster up` starts a cluster on this machine, `duckraft start` a node of one.",
+            hint="Start a local cluster with `duckraft cluster up`, or a node with `duckraft start`.",
         )
     return gateway.cluster

@@ -76,8 +76,8 @@ def _is_resource(kind: StatementKind, words: list[str]) -> bool:
 
 def _refusal(position: int) -> ProgrammingError:
     return ProgrammingError(
-        'the database "admin" takes admin commands only, and no query in them',
+        'database "admin" accepts only admin commands, without subqueries',
         sqlstate="42601",
-        hint="HELP lists them. For other statements connect to the database itself.",
+        hint="HELP lists the commands. For other statements, connect to the database itself.",
         position=position,
     )

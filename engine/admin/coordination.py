@@ -150,18 +150,17 @@ class ResourceLocks:
             if leased.give_back(self._gateway.coordination, name, token):
                 return
             raise ProgrammingError(
-                f"the lock on resource '{name}' with the token {token} is over",
+                f"lock on resource '{name}' with token {token} is no longer held",
                 sqlstate="55000",
-                hint="It was given back, or its time has passed: somebody else may have had the lock meanwhile.",
+                hint="The lock was released or has expired. Another client may have acquired it since.",
             )
         for wanted in (LockMode.EXCLUSIVE, LockMode.SHARED) if mode is None else (LockMode(mode),):
             if self._gateway.transactions.locks.release(owner, _resource(name), _MODES[wanted]):
                 return
         raise ProgrammingError(
-            f"this session has no lock on resource '{name}'",
+            f"this session does not hold a lock on resource '{name}'",
             sqlstate="55000",
-            hint="A lock is given back by the session that took it, once for each time that it was taken."
-            " See SHOW LOCKS.",
+            hint="Release a lock in the session that acquired it, once per acquisition. See SHOW LOCKS.",
         )
 
     def _check_may_use(self, name: str, token: int | None) -> None:
@@ -175,7 +174,8 @@ class ResourceLocks:
             raise ProgrammingError(
                 f"permission denied: the lock on resource '{name}' belongs to another role",
                 sqlstate="42501",
-                hint="The role that took it may renew or release it, and those with the OPERATE privilege.",
+                hint="Only the role that acquired the lock, or one with the OPERATE privilege, can renew or "
+                "release it.",
             )
 
     def _take_leased(
@@ -198,7 +198,7 @@ class ResourceLocks:
                     return taken.token
             if ends_at is not None and time.monotonic() >= ends_at:
                 raise LockTimeoutError(
-                    f"could not obtain lock on resource '{name}'", hint="Others hold it: see SHOW LOCKS."
+                    f"could not obtain lock on resource '{name}'", hint="SHOW LOCKS lists the holders."
                 )
             interruption.check()
             time.sleep(_STEP_S)
@@ -214,12 +214,12 @@ def _holder(store: Store, name: str) -> leased.LeasedLock | None:
 
 def _check_leased(mode: LockMode, ttl_s: float) -> None:
     if mode is LockMode.SHARED:
-        raise NotSupportedError("a lock with a time to live cannot be shared")
+        raise NotSupportedError("a lock with a TTL cannot be shared")
     if not _TTL_MIN_S <= ttl_s <= TTL_MAX_S:
         raise ProgrammingError(
-            f"a lock cannot live for {ttl_s:g} s",
+            f"lock TTL of {ttl_s:g} s is out of range",
             sqlstate="22023",
-            hint=f"It may be from {_TTL_MIN_S:g} s to {TTL_MAX_S / 3600:g} hours, such as TTL '30s'.",
+            hint=f"Use a value from {_TTL_MIN_S:g} s to {TTL_MAX_S / 3600:g} hours, such as TTL '30s'.",
         )
 
 
@@ -237,7 +237,7 @@ class Coordination(ResourceLocks):
         rows = found.fetchall()
         if not rows:
             raise ProgrammingError(
-                f'there is no setting "{name}"', sqlstate="42704", hint="SHOW SETTINGS lists them."
+                f'setting "{name}" does not exist', sqlstate="42704", hint="SHOW SETTINGS lists the settings."
             )
         return str(rows[0][0])
 
@@ -253,7 +253,7 @@ class Coordination(ResourceLocks):
         """
         lexemes = significant(name)
         if len(lexemes) != 1 or lexemes[0].kind is not Kind.WORD:
-            raise ProgrammingError(f'"{name}" is not the name of a setting', sqlstate="42704")
+            raise ProgrammingError(f'invalid setting name "{name}"', sqlstate="42704")
         given = quote_string(value) if isinstance(value, str) else str(value).lower()
         self._execute(f"SET GLOBAL {name} = {given}", None)
 

@@ -66,9 +66,9 @@ class Failover:
         while led := self._to_hand_over(node):
             if time.monotonic() > ends_s:
                 raise OperationalError(
-                    f'node "{node}" is drained, but still the primary of the group {", ".join(led)}',
+                    f'''node "{node}" is drained but is still the primary of group {", ".join(led)}''',
                     sqlstate="57P03",
-                    hint="It hands over when another node has caught up; SHOW GROUPS tells.",
+                    hint="It hands over once another node has caught up. See SHOW GROUPS.",
                     retryable=True,
                 )
             interruption.check()
@@ -162,15 +162,15 @@ def _check_does_without(group: GroupState, node: str) -> None:
     """Raise OperationalError (55006) unless it is known that another node has what a group keeps."""
     if group.primary is None:
         raise OperationalError(
-            f'node "{node}" keeps the group {group.name}, which has no primary, and may need it to get one',
+            f'node "{node}" may be needed to elect a primary for group {group.name}, which has none',
             sqlstate="55006",
-            hint="Start its other nodes first; SHOW GROUPS tells who is there.",
+            hint="Start the group's other nodes first. See SHOW GROUPS.",
         )
     if not set(group.present) - {node}:
         raise OperationalError(
-            f'node "{node}" alone keeps the group {group.name}',
+            f'node "{node}" has the only replica of group {group.name}',
             sqlstate="55006",
-            hint="ALTER REPLICATION GROUP … ON NODES moves it to others.",
+            hint="Move the group with ALTER REPLICATION GROUP … ON NODES.",
         )
 
 
@@ -183,7 +183,7 @@ def _strategy(text: str) -> str:
         delay_ms = milliseconds(rest, "recovery")
         return f"delayed {shown(delay_ms)}" if delay_ms else "immediate"
     raise ProgrammingError(
-        f'there is no recovery strategy "{text}"',
+        f'unrecognized recovery strategy "{text}"',
         sqlstate="22023",
-        hint="It is immediate, manual, or delayed with a duration, such as delayed 30s.",
+        hint="Use immediate, manual, or delayed with a duration, such as delayed 30s.",
     )

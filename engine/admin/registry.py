@@ -59,17 +59,18 @@ def _help(call: Call) -> Result:
 COMMANDS: tuple[Command, ...] = (
     Command(
         "HELP [command …]",
-        "The commands with grammar, meaning, an example and the right they need: all, or those that begin so.",
+        "Show the syntax, description, example and required privilege of all commands, or of those with this "
+        "prefix.",
         "HELP KILL",
-        "Looking",
+        "Inspection",
         run=_help,
         columns=_HELP_COLUMNS,
     ),
     Command(
         "SHOW HELP [command …]",
-        "The same, for clients that keep the word `HELP` for themselves, as psql does.",
+        "Same as `HELP`, for clients such as psql that intercept that word.",
         "SHOW HELP",
-        "Looking",
+        "Inspection",
         run=_help,
         columns=_HELP_COLUMNS,
     ),
@@ -128,9 +129,9 @@ def commands_named(words: Sequence[str]) -> list[Command]:
     if found:
         return found
     raise ProgrammingError(
-        f'there is no command "{" ".join(words)}"',
+        f'''unrecognized command "{" ".join(words)}"''',
         sqlstate="42704",
-        hint=_suggestion(words) or "HELP lists all.",
+        hint=_suggestion(words) or "HELP lists all commands.",
     )
 
 
@@ -164,7 +165,7 @@ def unknown(sql: str) -> ProgrammingError | None:
     if hint is None:
         return None
     wrong = lexemes[1] if words[0] == "SHOW" and len(lexemes) > 1 else lexemes[0]
-    what = "SHOW knows no" if words[0] == "SHOW" else "there is no command"
+    what = "unrecognized SHOW target" if words[0] == "SHOW" else "unrecognized command"
     return ProgrammingError(f'{what} "{wrong.text}"', sqlstate="42601", hint=hint, position=wrong.start + 1)
 
 

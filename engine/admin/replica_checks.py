@@ -53,7 +53,7 @@ class Difference:
         """The one that is told by this text, as a group does."""
         told = _DIFFERENCE.fullmatch(text)
         if told is None:
-            raise InternalError(f"a group tells of a difference that is not understood: {text}")
+            raise InternalError(f"could not parse a replica difference reported by a group: {text}")
         quoted, plain, table, shard, *sums = told.groups()
         schema = plain if quoted is None else quoted.replace('""', '"')
         found, expected = (
@@ -96,9 +96,9 @@ def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> lis
     primary = next((found[node.name] for node in nodes if node.is_primary and node.name in found), None)
     if primary is None:
         raise OperationalError(
-            "there is no primary to compare the replicas with",
+            "cannot check replicas: there is no primary",
             sqlstate=_NO_PRIMARY,
-            hint="Try again when there is one; SHOW NODES tells.",
+            hint="Retry once SHOW NODES lists a primary.",
             retryable=True,
         )
     return [
@@ -121,7 +121,7 @@ def _of_group(state: GroupState, answer: Sequence[Row] | Error | None) -> list[R
     if answer is None:
         return [ReplicaCheck(node, 0, 0, 0, None, state.name) for node in sorted(state.nodes)]
     if isinstance(answer, Error):
-        answer.detail = f'The replicas of the group "{state.name}" were being checked.'
+        answer.detail = f'The error occurred while checking the replicas of group "{state.name}".'
         raise answer
     return [
         ReplicaCheck(

@@ -86,9 +86,9 @@ class Replication:
         groups, state = self._groups(), self._state_of(group)
         if node == state.primary:
             raise OperationalError(
-                f'node "{node}" is the primary of the group "{state.name}", whose replica the others follow',
+                f'cannot repair node "{node}": it is the primary of the group "{state.name}"',
                 sqlstate="55000",
-                hint=f"DRAIN NODE {node} first, and RESUME it afterwards.",
+                hint=f"Run DRAIN NODE {node} first, and RESUME NODE afterward.",
             )
         members = answer_of(
             groups, state.name, "SELECT node FROM duckraft.nodes WHERE status <> 'down'", timeout_s
@@ -114,7 +114,7 @@ class Replication:
         groups, cluster = self._groups(), cluster_of(self._gateway)
         if not 0 < len(name) <= _GROUP_NAME_MAX or not name.isprintable():
             raise ProgrammingError(
-                f'"{name}" is no name for a group: it has 1 to {_GROUP_NAME_MAX} printable characters',
+                f'invalid group name "{name}": must be 1 to {_GROUP_NAME_MAX} printable characters',
                 sqlstate="42602",
             )
         _check_nodes(nodes, {node.name: node.is_present for node in cluster.nodes()})
@@ -138,9 +138,9 @@ class Replication:
         there = {one.name for one in cluster.nodes() if one.is_present}
         if leaving and 2 * len(there.intersection(nodes)) <= len(nodes):
             raise OperationalError(
-                f'the group "{group.name}" would have no primary: too few of {", ".join(nodes)} are there',
+                f'''group "{group.name}" would have no primary: too few of {", ".join(nodes)} are reachable''',
                 sqlstate="55000",
-                hint="Start them first, or name others.",
+                hint="Start these nodes first, or choose others.",
             )
         records.place(name, list(dict.fromkeys([*group.nodes, *nodes])))
         # One that is noted already may have no copy yet, if an earlier attempt was interrupted.
@@ -182,7 +182,7 @@ class Replication:
         self._groups()
         if used := tables_in(self._gateway.catalog, name):
             raise OperationalError(
-                f'the group "{name}" has shards of {", ".join(used)}',
+                f'''group "{name}" still has shards of {", ".join(used)}''',
                 sqlstate="55006",
                 hint="Drop these tables first.",
             )
@@ -192,7 +192,7 @@ class Replication:
         """Raises OperationalError (55000) without a cluster whose nodes can run groups."""
         cluster_of(self._gateway)
         if self._gateway.groups is None:
-            raise OperationalError("the nodes of a group have no groups themselves", sqlstate="55000")
+            raise OperationalError("replication groups cannot be nested", sqlstate="55000")
         return self._gateway.groups
 
 
@@ -206,9 +206,9 @@ def _complete(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float)
             return state
         if time.monotonic() > ends_at:
             raise OperationalError(
-                f'the group "{name}" is there, but not complete after {timeout_s:g} s: {", ".join(missing)}',
+                f'group "{name}" exists but is still incomplete after {timeout_s:g} s: {", ".join(missing)}',
                 sqlstate="57P03",
-                hint="SHOW GROUPS tells when it is; the logs of these nodes tell what holds them up.",
+                hint="Check SHOW GROUPS for progress, and the logs of these nodes for the cause.",
             )
         interruption.check()
         time.sleep(_LOOK_S)
@@ -216,25 +216,27 @@ def _complete(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float)
 
 def _not_in_group(node: str, group: str) -> ProgrammingError:
     return ProgrammingError(
-        f'there is no node "{node}" in the group "{group}"',
+        f'node "{node}" is not a member of group "{group}"',
         sqlstate="42704",
-        hint="SHOW GROUPS tells who is there.",
+        hint="SHOW GROUPS lists the members.",
     )
 
 
 def _check_nodes(named: Sequence[str], present: Mapping[str, bool]) -> None:
     """Raise errors.Error if a group cannot be made of these. present: whether each node of the cluster is there."""
-    known = f"There are {', '.join(present)}."
+    known = f"Available nodes: {', '.join(present)}."
     if not named:
-        raise ProgrammingError("a group needs a node", sqlstate="22023", hint=known)
+        raise ProgrammingError(
+            "a replication group must have at least one node", sqlstate="22023", hint=known
+        )
     for at, node in enumerate(named):
         if node not in present:
-            raise ProgrammingError(f'there is no node "{node}"', sqlstate="42704", hint=known)
+            raise ProgrammingError(f'node "{node}" does not exist', sqlstate="42704", hint=known)
         if node in named[:at]:
-            raise ProgrammingError(f'the node "{node}" is named twice', sqlstate="22023")
+            raise ProgrammingError(f'node "{node}" specified more than once', sqlstate="22023")
         if not present[node]:
             raise OperationalError(
-                f'the node "{node}" is not there',
+                f'node "{node}" is unreachable',
                 sqlstate="55000",
-                hint="Start it first, or name another one.",
+                hint="Start the node first, or choose another.",
             )

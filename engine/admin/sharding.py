@@ -161,8 +161,8 @@ class Sharding:
             return self._placement(found, 0)
         if kinds and len(kinds) != len(expressions):
             raise ProgrammingError(
-                f'the shard key of "{table.name}" is ({", ".join(table.shard_key)}): '
-                f"{len(kinds)} value{'s' * (len(kinds) > 1)}, not {len(expressions)}",
+                f'''shard key ({", ".join(table.shard_key)}) of "{table.name}" requires {len(kinds)} value'''
+                f"{'s' * (len(kinds) > 1)}, not {len(expressions)}",
                 sqlstate="42P17",
             )
         asked = ", ".join(
@@ -176,7 +176,7 @@ class Sharding:
         found = self._gateway.find_table(parts) or self._gateway.find_grouped(parts)
         if found is None:
             raise ProgrammingError(
-                f'there is no sharded table "{".".join(parts)}"',
+                f'''sharded table "{".".join(parts)}" does not exist''',
                 sqlstate="42P01",
                 hint="SHOW TABLES lists the tables.",
             )
@@ -260,7 +260,7 @@ def _parts(name: Name) -> tuple[str, ...]:
     lexemes = significant(name)
     found = name_at(lexemes, 0)
     if found is None or found[1] != len(lexemes):
-        raise ProgrammingError(f'"{name}" is not the name of a table', sqlstate="42601")
+        raise ProgrammingError(f'invalid table name "{name}"', sqlstate="42601")
     return found[0]
 
 

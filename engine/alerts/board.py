@@ -81,7 +81,7 @@ class AlertBoard:
         with self._lock:
             told = {key: self._known[key] for key in self._told_here}
             events = [
-                one.over(now, "another node looks at it now")
+                one.over(now, "another node now evaluates it")
                 for key, one in told.items()
                 if not snapshot.knows_of(key, one)
             ]

@@ -59,5 +59,5 @@ def _rule_from_json(value: Any) -> AlertRule:
 
 def _is(found: Any, kind: type[_T]) -> _T:
     if not isinstance(found, kind) or isinstance(found, bool):
-        raise TypeError(f"found {found!r} in the rules of alerts")
+        raise TypeError(f"unexpected value {found!r} in alert rules")
     return found

@@ -75,7 +75,9 @@ class Conditions:
                 error=error.message[:_LONGEST_TEXT], was_cut_short=isinstance(error, QueryCanceledError)
             )
         if isinstance(value, float) and not math.isfinite(value):
-            return Look(error="its value is no number: it divides by zero; nullif(…, 0) makes that NULL")
+            return Look(
+                error="value is not a number because of a division by zero; use nullif(…, 0) to get NULL"
+            )
         return Look(is_true is True, None if value is None else _text(value))
 
     def cancel(self) -> None:
@@ -115,11 +117,9 @@ def check(condition: str, run: Callable[[str], Any]) -> None:
     run: runs a statement for its owner.
     """
     if draws(condition):
-        raise ProgrammingError(
-            "the condition of an alert changes nothing, also no sequence", sqlstate="42501"
-        )
+        raise ProgrammingError("alert condition cannot modify data or sequences", sqlstate="42501")
     if not _is_one_expression(condition):
-        raise ProgrammingError("the parentheses of the condition do not match", sqlstate="42601")
+        raise ProgrammingError("unbalanced parentheses in alert condition", sqlstate="42601")
     try:
         kind = run(f"DESCRIBE {question(condition)}").fetchall()[0][1]
     except Error as error:
@@ -128,9 +128,9 @@ def check(condition: str, run: Callable[[str], Any]) -> None:
         raise
     if kind != "BOOLEAN":
         raise ProgrammingError(
-            f"the condition of an alert is true or false, not {kind}",
+            f"alert condition must be Boolean, not {kind}",
             sqlstate="42804",
-            hint="Compare it with something: … > 5.",
+            hint="Add a comparison, such as … > 5.",
         )
 
 

@@ -117,7 +117,7 @@ class _Courier:
         try:
             self._waiting.put_nowait(event)
         except queue.Full:
-            log.warning("a callback is busy, and does not hear of alert %s", event.name)
+            log.warning("callback is busy and was not notified of alert %s", event.name)
 
     def close(self) -> None:
         """Bring what waits, if that does not take long, and nothing after it."""
@@ -131,4 +131,4 @@ class _Courier:
             try:
                 self._callback(event)
             except Exception:  # It is the program's, and the next event may be one that it can deal with.
-                log.exception("a callback for alert %s has failed", event.name)
+                log.exception("callback for alert %s failed", event.name)

@@ -126,7 +126,7 @@ class AlertWatch:
             try:
                 self._look_round(conditions)
             except Exception:  # Who watches must not end by a mistake that may not come again.
-                log.exception("the rules of alerts could not be looked at, which is tried again")
+                log.exception("could not evaluate alert rules; will retry")
         conditions.close()
 
     def _look_round(self, conditions: Conditions) -> None:

@@ -103,14 +103,16 @@ class Webhook:
                     self._outbox.taken((event,))
                 is_first = failure != "" and self._outbox.refused(time.time())
             if is_first:
-                self._undelivered(event, f"{place_of(url)} does not take it, and is asked again: {failure}")
+                self._undelivered(event, f"could not deliver to {place_of(url)}, will retry: {failure}")
 
     def _next(self) -> AlertEvent | None:
         """Wait for something to send; None when there will be nothing any more."""
         with self._changed:
             while True:
                 if given_up := self._outbox.give_up(time.time()):
-                    log.error("the webhook has not taken %d events of alerts, which are given up", given_up)
+                    log.error(
+                        "discarded %d alert events that could not be delivered to the webhook", given_up
+                    )
                 events = self._outbox.due(time.time())
                 if events:
                     return events[0]
@@ -130,7 +132,7 @@ def post(
             return ""
     except HTTPError as error:
         with error:
-            return f"it answers {error.code} {error.reason}"
+            return f"server returned {error.code} {error.reason}"
     except URLError as error:
         return (error.reason.strerror if isinstance(error.reason, OSError) else None) or str(error.reason)
     except (OSError, HTTPException, ValueError) as error:

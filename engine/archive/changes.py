@@ -62,7 +62,7 @@ class Parts:
             with open(self._file, "wb", closefd=False) as file:
                 file.write(data)
         except OSError as error:
-            raise file_error(error, "cannot keep a large transaction of the archive in a file") from None
+            raise file_error(error, "could not spill a large archived transaction to a file") from None
         return range(start, start + len(data))
 
     def _fetch(self, place: range) -> bytes:
@@ -71,7 +71,7 @@ class Parts:
                 file.seek(place.start)
                 return file.read(len(place))
         except OSError as error:
-            raise file_error(error, "cannot read a large transaction of the archive again") from None
+            raise file_error(error, "could not read back a large archived transaction") from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,13 +189,13 @@ class Changes:
         if following is None or following.after <= self.position:
             return
         time_us = max(self.until_us, self._time_us)
-        when = f", which is of {shown(time_us)}" if time_us else ""
+        when = f" ({shown(time_us)})" if time_us else ""
         raise LogDamagedError(
-            f'the log in the archive "{self._timeline.objects.location}" has a gap behind position '
+            f'the WAL in the archive "{self._timeline.objects.location}" has a gap after position '
             f"{self.position}{when}",
-            detail=f"It goes on behind position {following.after}, about {shown(following.until_us)}.",
-            hint="That part has expired, or never came into the archive. Take a moment before the gap, or one behind "
-            "the next base backup; SHOW BACKUPS tells which there are.",
+            detail=f"The WAL resumes after position {following.after}, at about {shown(following.until_us)}.",
+            hint="That part has expired or was never archived. Choose a time before the gap or after the next "
+            "base backup. See SHOW BACKUPS.",
         )
 
     def _take(self, record: Record) -> Change | None:

@@ -38,7 +38,7 @@ class DirectoryStore:
         self._sweep_at = 0.0
 
     def create(self) -> None:
-        with self._failing("cannot make", ""):
+        with self._failing("cannot create", ""):
             _make_folder(self._root, Path(self._root.anchor))
             write_durably(self._root / MARK, b"", 0o600)
             sync_directory(self._root)
@@ -113,11 +113,12 @@ class DirectoryStore:
 
     def _check_is_there(self) -> None:
         if not (self._root / MARK).exists():
-            problem = f'it has no file "{MARK}"' if self._root.is_dir() else "there is no such directory"
+            problem = f'it has no file "{MARK}"' if self._root.is_dir() else "the directory does not exist"
             raise OperationalError(
                 f'there is no archive in "{self._root}": {problem}',
                 sqlstate="58030",
-                hint="Check the path, and that its disk is mounted. If the archive is lost, SET GLOBAL archive anew.",
+                hint="Check the path and that its disk is mounted. If the archive is lost, run SET GLOBAL archive "
+                "again.",
             )
 
     @contextmanager
@@ -127,7 +128,7 @@ class DirectoryStore:
         except OSError as error:
             found = file_error(error, f'{what} the archive\'s "{self._root / key}"')
             if error.errno == errno.EROFS:
-                found.hint = "Mount its disk for writing."
+                found.hint = "Mount the disk read-write."
             raise found from None
 
 

@@ -35,7 +35,7 @@ _NONCE_BYTES = 12
 _TAG_BYTES = 16
 _SECRET_BYTES = range(32, 4097)
 _MAKE_ONE = (
-    "Make one with: openssl rand -hex 32 > FILE. Keep a copy elsewhere: without it nothing can be restored."
+    "Create one with: openssl rand -hex 32 > FILE. Keep a copy elsewhere: nothing can be restored without it."
 )
 
 
@@ -52,7 +52,7 @@ class Secret:
         """From a file of random bytes or text. Line ends at its end do not count: editors add and drop them."""
         if find_spec("cryptography") is None:
             raise NotSupportedError(
-                "an encrypted archive needs the package cryptography",
+                "an encrypted archive requires the cryptography package",
                 hint="pip install 'duckraft[encryption]'",
             )
         try:
@@ -63,7 +63,7 @@ class Secret:
             raise OperationalError(
                 f'cannot read the archive\'s key file "{path}": {reason}',
                 sqlstate="F0000",
-                hint="It must be at this path on every node, and readable for the server.",
+                hint="The file must exist at this path on every node and be readable by the server.",
             ) from None
         secret = content.rstrip(b"\r\n")
         if len(secret) < _SECRET_BYTES.start or len(content) >= _SECRET_BYTES.stop:
@@ -87,14 +87,14 @@ class Secret:
         from cryptography.exceptions import InvalidTag
 
         if len(body) < _NONCE_BYTES + _TAG_BYTES:
-            raise damaged(what, "it is cut short")
+            raise damaged(what, "it is truncated")
         decryptor = self._cipher(bytes(body[:_NONCE_BYTES])).decryptor()
         decryptor.authenticate_additional_data(header)
         data = decryptor.update(body[_NONCE_BYTES:-_TAG_BYTES])
         try:
             return data + decryptor.finalize_with_tag(bytes(body[-_TAG_BYTES:]))
         except InvalidTag:
-            raise damaged(what, "it is not as it was encrypted") from None
+            raise damaged(what, "its integrity check failed") from None
 
     def _cipher(self, nonce: bytes) -> Cipher[modes.GCM]:
         # Not the class AESGCM, which ends at 2 GiB: an entry of the log may be longer.
@@ -114,12 +114,12 @@ def seal(key: str, packed: bytes, secret: Secret | None) -> bytes:
 def unseal(key: str, stored: bytes, secret: Secret | None, what: str) -> bytes:
     """The packed bytes of an object that was found under `key`. what: its name in messages."""
     if len(stored) < _HEAD.size:
-        raise damaged(what, "it is cut short")
+        raise damaged(what, "it is truncated")
     magic, number, fingerprint, length = _HEAD.unpack_from(stored)
     checked = _HEAD.size + length
     header = stored[: checked + _CHECKSUM.size]
     if magic != _MAGIC or header[checked:] != _CHECKSUM.pack(crc32(header[:checked])):
-        raise damaged(what, "its header is wrong")
+        raise damaged(what, "its header is invalid")
     if number != FORMAT:
         raise too_new(what, number)
     if (name := header[_HEAD.size : checked].decode(errors="replace")) != key:
@@ -133,14 +133,15 @@ def unseal(key: str, stored: bytes, secret: Secret | None, what: str) -> bytes:
 def _check_secret(fingerprint: bytes, secret: Secret | None, what: str) -> None:
     if fingerprint == (secret.fingerprint if secret else _PLAIN):
         return
-    hint = "Give the key file that it was written with."
+    hint = "Specify the key file that it was written with."
     if secret is None:
-        problem = "is encrypted, and no key file is given"
+        problem = "is encrypted, but no key file was specified"
     elif fingerprint == _PLAIN:
-        problem = f'is not encrypted, but the key file "{secret.path}" is given'
+        problem = f'is not encrypted, but key file "{secret.path}" was specified'
         hint = (
-            "If the archive was written without a key, give none. Otherwise somebody has replaced the object."
+            "If the archive was written without a key, do not specify one. Otherwise the object has been "
+            "replaced."
         )
     else:
-        problem = f'is encrypted with another key than that in "{secret.path}"'
+        problem = f'is encrypted with a different key than the one in "{secret.path}"'
     raise OperationalError(f"{what} {problem}", sqlstate="F0000", hint=hint)

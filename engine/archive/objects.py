@@ -103,7 +103,7 @@ class Objects:
 
     def put_packed(self, key: str, packed: bytes) -> None:
         """Store what `pack` has made, unless it was damaged since (XX001)."""
-        check(packed, f'what is to be archived as "{key}"')
+        check(packed, f'the data to archive as "{key}"')
         self._write(key, packed)
 
     def _write(self, key: str, packed: bytes) -> None:
@@ -117,7 +117,7 @@ class Objects:
             raise OperationalError(
                 f"{what} is missing",
                 sqlstate="58P01",
-                hint="Put it back from a copy, or restore to a moment that does not need it.",
+                hint="Restore it from a copy, or choose a point in time that does not need it.",
             )
         return unpack(unseal(key, stored, self._secret, what), what)
 
@@ -144,9 +144,9 @@ def _store_at(location: str) -> Store:
     if not location or "\0" in location or re.match(r"\w+:/", location):
         # It is not repeated: a URL may have a password.
         raise DataError(
-            "the location of an archive is a directory, or s3://bucket/prefix",
+            "archive location must be a directory or s3://bucket/prefix",
             sqlstate="22023",
-            hint="Any store that speaks S3 will do: s3://bucket/prefix?endpoint=https://host:port&region=name",
+            hint="For any S3-compatible store, use s3://bucket/prefix?endpoint=https://host:port&region=name",
         )
     return DirectoryStore(Path(location).absolute())
 

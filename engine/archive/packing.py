@@ -34,7 +34,7 @@ def pack(data: bytes) -> bytes:
 def check(packed: bytes, what: str = "a part of the archive") -> None:
     """Raise unless this is what `pack` has made. what: its name in messages."""
     if len(packed) < _HEAD.size + _FIELDS.size:
-        raise damaged(what, "it is cut short")
+        raise damaged(what, "it is truncated")
     magic, checksum = _HEAD.unpack_from(packed)
     if magic != _MAGIC or crc32(memoryview(packed)[_HEAD.size :]) != checksum:
         raise damaged(what, "its checksum is wrong")
@@ -61,14 +61,15 @@ def damaged(what: str, why: str) -> OperationalError:
     return OperationalError(
         f"{what} is damaged: {why}",
         sqlstate="XX001",
-        hint="Put it back from a copy, or restore to a moment that does not need it. If the database runs, BACKUP now.",
+        hint="Restore it from a copy, or choose a point in time that does not need it. If the database is "
+        "running, run BACKUP now.",
     )
 
 
 def too_new(what: str, number: int) -> OperationalError:
     """The error for bytes that are whole, but in a format that this version does not know."""
     return OperationalError(
-        f"{what} has format {number}, which this version of duckraft does not know",
+        f"{what} has format {number}, which this version of duckraft does not support",
         sqlstate="XX001",
         hint="Use the version that wrote it, or a later one.",
     )

@@ -84,7 +84,7 @@ def decode(data: bytes, what: str) -> Iterator[Record]:
     """The records of a segment. what: its name, for errors. Raises LogDamagedError."""
     if data[:1] != bytes([FORMAT]):
         raise LogDamagedError(
-            f"{what} is not of format {FORMAT}, which this version reads",
+            f"{what} is not in format {FORMAT}, which this version reads",
             hint="Use the version of duckraft that wrote the archive, or a later one.",
         )
     at = 1
@@ -106,5 +106,5 @@ def _decode_one(data: bytes, at: int) -> tuple[Record, int]:
         at += _PART.size + length
         parts.append((shard, data[at - length : at]))
     if at > len(data):
-        raise ValueError("a record is cut short")
+        raise ValueError("a record is truncated")
     return (position, time_us, Kind(kind), transaction, tuple(parts)), at

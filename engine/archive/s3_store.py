@@ -35,8 +35,8 @@ _ADDRESSING_STYLES = ("path", "virtual")
 _DELETED_AT_ONCE = 1000
 _FULL = {"QuotaExceeded", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded"}
 _CREDENTIALS_HINT = (
-    "The process needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role, with the rights to"
-    " list the bucket and to get, put and delete objects."
+    "The process needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role, with "
+    "permission to list the bucket and to get, put and delete objects."
 )
 
 
@@ -62,17 +62,19 @@ class Address:
             or options.keys() - {"endpoint", "region", "addressing"}
             or len(options) < len(pairs)
         ):
-            raise _wrong("takes the options endpoint, region and addressing, each once, and no credentials")
+            raise _wrong(
+                "accepts only the options endpoint, region and addressing, once each, and no credentials"
+            )
         if not re.fullmatch(r"[\w.-]{3,255}", bucket, re.ASCII):
-            raise _wrong("begins with the name of a bucket")
+            raise _wrong("must begin with a bucket name")
         if prefix and not all(name.strip(".") and name.isprintable() for name in prefix.split("/")):
-            raise _wrong("has a prefix with an empty name, dots for a name, or a control character")
+            raise _wrong("cannot have an empty segment, a dot segment or a control character in its prefix")
         if "endpoint" in options and not _is_endpoint(options["endpoint"]):
-            raise _wrong("has an endpoint like https://host or http://host:port")
+            raise _wrong("must have an endpoint like https://host or http://host:port")
         if "region" in options and not re.fullmatch(r"[A-Za-z0-9-]{1,63}", options["region"]):
-            raise _wrong("has a region like eu-west-1")
+            raise _wrong("must have a region like eu-west-1")
         if "addressing" in options and options["addressing"] not in _ADDRESSING_STYLES:
-            raise _wrong("has addressing=path or addressing=virtual")
+            raise _wrong("must have addressing=path or addressing=virtual")
         endpoint = options.get("endpoint", "").rstrip("/")
         return cls(bucket, prefix, endpoint, options.get("region", ""), options.get("addressing", ""))
 
@@ -94,7 +96,7 @@ def _is_endpoint(url: str) -> bool:
 
 def _wrong(rule: str) -> DataError:
     return DataError(
-        f"the location of an archive in S3 {rule}",
+        f"S3 archive location {rule}",
         sqlstate="22023",
         hint=f"Write s3://bucket/prefix?endpoint=https://host:port&region=name. {_CREDENTIALS_HINT}",
     )
@@ -106,7 +108,7 @@ class S3Store:
     def __init__(self, address: Address) -> None:
         if find_spec("botocore") is None:
             raise NotSupportedError(
-                "an archive in S3 needs the package botocore", hint="pip install 'duckraft[s3]'"
+                "an S3 archive requires the botocore package", hint="pip install 'duckraft[s3]'"
             )
         self.location = str(address)
         self._address = address
@@ -243,12 +245,12 @@ def _explain(error: Exception) -> tuple[str, str, str]:
     """SQLSTATE, reason and hint. The error's own text is not passed on, as it may quote a request and its token."""
     from botocore import exceptions
 
-    reachable = "Check the endpoint, the network, and that the store runs."
+    reachable = "Check the endpoint, the network, and that the store is running."
     match error:
         case exceptions.ClientError():
             return _explain_answer(error.response)
         case exceptions.NoCredentialsError() | exceptions.PartialCredentialsError():
-            return "42501", "there are no credentials", _CREDENTIALS_HINT
+            return "42501", "no credentials found", _CREDENTIALS_HINT
         case (
             exceptions.CredentialRetrievalError()
             | exceptions.ProfileNotFound()
@@ -258,28 +260,28 @@ def _explain(error: Exception) -> tuple[str, str, str]:
         case exceptions.SSLError():
             return (
                 "58030",
-                "TLS has failed",
-                "Check the store's certificate; AWS_CA_BUNDLE names an authority of your own.",
+                "TLS connection failed",
+                "Check the store's certificate. Set AWS_CA_BUNDLE to use your own certificate authority.",
             )
         case exceptions.ConnectTimeoutError() | exceptions.ReadTimeoutError():
-            return "58030", "the store does not answer in time", reachable
+            return "58030", "the request timed out", reachable
         case exceptions.ConnectionError():
             return "58030", "the store cannot be reached", reachable
-    return "58030", f"the request has failed ({type(error).__name__})", reachable
+    return "58030", f"the request failed ({type(error).__name__})", reachable
 
 
 def _explain_answer(response: dict[str, Any]) -> tuple[str, str, str]:
     status = response.get("ResponseMetadata", {}).get("HTTPStatusCode")
     code = response.get("Error", {}).get("Code")
     reason = (
-        f"the store answers {status} {code}"
+        f"the store returned {status} {code}"
         if code and code != str(status)
-        else f"the store answers {status}"
+        else f"the store returned {status}"
     )
     if status == 507 or code in _FULL:
         return "53100", reason, "Free some space in the store."
     if code == "RequestTimeTooSkewed":
-        return "58030", reason, "Set this machine's clock."
+        return "58030", reason, "Correct this machine's clock."
     if code == "InvalidObjectState":
         return (
             "55000",
@@ -289,5 +291,5 @@ def _explain_answer(response: dict[str, Any]) -> tuple[str, str, str]:
     if status in (401, 403) or code in ("ExpiredToken", "InvalidToken"):
         return "42501", reason, _CREDENTIALS_HINT
     if code == "NoSuchBucket":
-        return "58030", reason, "Check the name of the bucket, or make it."
-    return "58030", reason, "Check the endpoint and the region, and look into the store's log."
+        return "58030", reason, "Check the bucket name, or create the bucket."
+    return "58030", reason, "Check the endpoint, the region and the store's log."

@@ -93,7 +93,7 @@ class Spool:
         except OSError as error:
             with suppress(OSError):
                 new.unlink()
-            raise file_error(error, f'cannot keep the log for the archive in "{self.path}"') from None
+            raise file_error(error, f'could not spool the WAL for the archive in "{self.path}"') from None
         with self._lock:
             before, self._newest = self._newest, segment
             self._sizes[segment] = len(packed)

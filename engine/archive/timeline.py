@@ -212,7 +212,7 @@ class Timeline:
                     "55000",
                 ):  # It may have expired since it was listed.
                     raise
-                log.warning("a base backup is passed over: %s", error.message)
+                log.warning("skipping a base backup: %s", error.message)
 
     def _in(self, hours: Iterable[str], after: str = "") -> list[Segment]:
         names = (name for hour in hours for name in self.objects.names(f"{self.name}/{LOG}/{hour}", after))

@@ -52,8 +52,8 @@ _PAUSE_MAX_S = 300.0
 _EXPIRY_S = 3600.0
 """How often to look what has expired, besides after each base backup."""
 _COPY = (
-    "this data directory is a copy, or was moved, and does not write into the archive of the original: "
-    "SET GLOBAL archive again to begin a timeline of its own"
+    "this data directory was copied or moved and cannot write to the original's archive: run SET GLOBAL "
+    "archive again to start a new timeline"
 )
 
 
@@ -158,7 +158,7 @@ class Archiver:
                     self._begin(settings)
             except Error as error:
                 self._failure = error.message
-                log.warning("nothing is archived: %s", error.message)
+                log.warning("could not start archiving: %s", error.message)
 
     def timeline(self) -> Timeline:
         """That to which the database writes. Raises errors.Error."""
@@ -223,7 +223,8 @@ class Archiver:
     def _directory(self) -> Path:
         if self._gateway.directory is None:
             raise NotSupportedError(
-                "a database in memory has no log, and so no archive", hint="Open it with a directory."
+                "an in-memory database has no WAL and cannot be archived",
+                hint="Open the database in a directory.",
             )
         return self._gateway.directory.path
 
@@ -280,7 +281,7 @@ class Archiver:
         if run is None:
             raise OperationalError(self._failure, sqlstate="55000") if self._failure else _no_archive()
         if not run.source.sends:
-            raise not_primary("another one keeps the archive")
+            raise not_primary("archiving runs on another node")
         return run
 
     def _keep(self, run: _Run) -> None:
@@ -318,8 +319,8 @@ class Archiver:
         self._leave_foreign(run)
         if (lead_us := run.source.now_us() - now_us()) > CLOCK_LEAD_US:
             raise OperationalError(
-                f"commits are dated {lead_us // 1_000_000} s ahead of this machine's clock, as one is or was wrong: "
-                "until it has caught up, restore by transaction and not by time"
+                f"commit timestamps are {lead_us // 1000000} s ahead of this machine's clock because a clock "
+                "is or was wrong: until it catches up, restore by transaction instead of by time"
             )
 
     def _do_chores(self, run: _Run) -> None:
@@ -338,9 +339,11 @@ class Archiver:
         def check() -> None:
             interruption.check()
             if run.ended.is_set():
-                raise OperationalError("the base backup is given up with its archive", sqlstate="57P01")
+                raise OperationalError(
+                    "base backup canceled because its archive is no longer in use", sqlstate="57P01"
+                )
             if not run.source.sends:
-                raise not_primary("another one takes the base backup")
+                raise not_primary("base backups run on another node")
 
         self._do_chores(run)
         backup = Backup(self._gateway, run.source, run.shipper, run.timeline(), check)
@@ -354,5 +357,7 @@ def _timeline_of(settings: ArchiveSettings) -> Timeline:
 
 def _no_archive() -> OperationalError:
     return OperationalError(
-        "the database has no archive", sqlstate="55000", hint="SET GLOBAL archive = 'a directory, or s3://…'"
+        "the database has no archive",
+        sqlstate="55000",
+        hint="Run SET GLOBAL archive with a directory or an s3://… URL.",
     )

@@ -113,14 +113,14 @@ class Backup:
             new_bytes=sum(one.size_bytes for file in files for one in file.pieces if self._id in one.key),
         )
         if not self._has_log_from(start):
-            raise _busy("the log has got a gap meanwhile")
+            raise _busy("a gap appeared in the WAL during the backup")
         return base
 
     def _start(self) -> int:
         for _ in self._tries():
             if self._has_log_from(start := self._source.start()):
                 return start
-        raise _busy("a transaction is still open that has written before the archive's log begins")
+        raise _busy("a transaction that wrote before the start of the archived WAL is still open")
 
     def _has_log_from(self, position: int) -> bool:
         self._shipper.flush(_FLUSH_S)
@@ -137,7 +137,7 @@ class Backup:
             if store.overrun_backups == overruns:
                 return ShardFile(store.number, name, position, pieces)
             self._known.update((piece.digest, piece) for piece in pieces)
-        raise _busy(f'"{name}" was written again and again while it was copied')
+        raise _busy(f'"{name}" kept changing while it was being copied')
 
     @contextmanager
     def _checkpointed(self, store: ShardStore, name: str) -> Iterator[int]:
@@ -158,7 +158,7 @@ class Backup:
             lull.end()
             transactions.lull = None
         raise _busy(
-            f'"{name}" cannot be written while a transaction that has changed it, or an old reader, is open'
+            f'"{name}" cannot be written while a transaction that modified it, or an old reader, is open'
         )
 
     def _read(self, file: BinaryIO) -> Iterator[bytes]:
@@ -195,8 +195,9 @@ def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
         data = timeline.objects.get(piece.key)
         if hashlib.sha256(data).hexdigest() != piece.digest:
             raise LogDamagedError(
-                f'"{piece.key}" in the archive "{timeline.objects.location}" is not what the backup has put there',
-                hint="Restore from another base backup; SHOW BACKUPS tells which there are.",
+                f'"{piece.key}" in the archive "{timeline.objects.location}" does not match what the backup '
+                "wrote",
+                hint="Restore from another base backup. See SHOW BACKUPS.",
             )
         return data
 
@@ -227,8 +228,8 @@ def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, 
 
 def _busy(why: str) -> OperationalError:
     return OperationalError(
-        f"no base backup can be taken now: {why}",
+        f"could not take a base backup: {why}",
         sqlstate="55006",
-        hint="Try again later. SHOW TRANSACTIONS lists what is open.",
+        hint="Try again later. SHOW TRANSACTIONS lists the open transactions.",
         retryable=True,
     )

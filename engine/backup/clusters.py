@@ -140,7 +140,7 @@ class ClusterArchive:
                         f'the archive does not have the group "{name}" as of {shown(time_us)}',
                         sqlstate="22023",
                         detail=next((one.detail or one.message for one in failures), None),
-                        hint="Take a moment that all groups have: `duckraft restore --list` tells them.",
+                        hint="Choose a time that all groups cover. See `duckraft restore --list`.",
                     )
         return found
 

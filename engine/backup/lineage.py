@@ -36,9 +36,9 @@ def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBac
             raise
     if found[1:]:
         raise DataError(
-            f"several timelines have that moment: {', '.join(one.name for one, _ in found)}",
+            f"several timelines cover that point in time: {', '.join((one.name for one, _ in found))}",
             sqlstate="22023",
-            hint="`duckraft restore --timeline` restores the database from one of them.",
+            hint="Use `duckraft restore --timeline` to restore the database from one of them.",
         )
     return found[0]
 

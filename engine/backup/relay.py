@@ -30,7 +30,7 @@ SEGMENT_BYTES = 16 << 20
 PATIENCE_S, PATIENCE_BYTES = 10.0, 128 << 20
 """For how long, and for how much, another node waits for the primary to send."""
 
-FOREIGN = "the database has gone back behind the end of its archive, which needs a new timeline"
+FOREIGN = "the database was rewound to before the end of its archive, which needs a new timeline"
 
 
 class Relay:
@@ -143,7 +143,9 @@ class Relay:
     def _keep(self, segment: Segment, data: bytes, whole_s: float) -> None:
         while self.spool.is_too_large and (waiting := self.spool.waiting):
             self._remove(waiting[0])
-            log.warning("no room for the log up to position %d: the archive gets a gap", waiting[0].last)
+            log.warning(
+                "no space for the WAL up to position %d: the archive will have a gap", waiting[0].last
+            )
         self._times_s[segment] = whole_s
         try:
             self.spool.add(segment, pack(data))

@@ -158,10 +158,11 @@ class Replayed:
             if error.sqlstate[:2] in ("53", "57", "58"):  # No room, cancelled, the disk.
                 raise
             # DuckDB's message may have values, which are not for everybody who may restore.
-            log.error("position %d cannot be run again: %s", commit.position, error.message)
+            log.error("could not replay position %d: %s", commit.position, error.message)
             raise LogDamagedError(
-                f"the commit at position {commit.position} cannot be run again on shard {number} ({error.sqlstate})",
-                hint="Restore to a moment before it, or from a later base backup.",
+                f"could not replay the commit at position {commit.position} on shard {number} ("
+                f"{error.sqlstate})",
+                hint="Restore to an earlier point in time, or from a later base backup.",
             ) from error
 
     def _run(self, number: int, commits: Sequence[Commit]) -> None:

@@ -52,7 +52,7 @@ class Target:
     def __str__(self) -> str:
         if self.time_us is not None:
             return shown(self.time_us)
-        return "the latest moment" if self.position is None else f"position {self.position}"
+        return "the latest point in time" if self.position is None else f"position {self.position}"
 
 
 LATEST = Target()
@@ -91,7 +91,7 @@ def choose(objects: Objects, target: Target, timeline: str | None = None) -> tup
             f'the archive "{objects.location}" has several timelines for {target}',
             sqlstate="22023",
             detail=_told(spans),
-            hint="Several databases have written to it. Name the timeline.",
+            hint="Several databases have written to this archive. Specify the timeline.",
         )
     return last.timeline, last.base
 
@@ -108,9 +108,9 @@ def position_of(objects: Objects, transaction: str, timeline: str | None = None)
                 if isinstance(change, Commit) and change.transaction == transaction:
                     return one, change.position
     raise DataError(
-        f'the archive "{objects.location}" has no commit of the transaction "{transaction}"',
+        f'the archive "{objects.location}" has no commit for transaction "{transaction}"',
         sqlstate="22023",
-        hint="SHOW COMMITS lists them.",
+        hint="SHOW COMMITS lists the commits.",
     )
 
 
@@ -138,7 +138,7 @@ def restore(
         try:
             sync_directory(path / SHARDS_NAME)
         except OSError as error:
-            raise file_error(error, f'cannot make "{path}" durable') from None
+            raise file_error(error, f'could not fsync "{path}"') from None
         off = replace(catalog.archive, location="", timeline="")
         restored = Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
         # Last: now it is a database.
@@ -184,9 +184,9 @@ class _Cut:
             yield change
         if not is_enough():
             raise OperationalError(
-                f"the log in the archive ends at position {changes.position}, before {target}",
+                f"the archived WAL ends at position {changes.position}, before {target}",
                 sqlstate="58P01",
-                hint="A part of it has gone. SHOW BACKUPS tells which moments there are.",
+                hint="Part of the WAL is missing. SHOW BACKUPS lists the recovery windows.",
             )
         if target == LATEST:
             self.position, self.resume = changes.position, changes.resume
@@ -195,10 +195,10 @@ class _Cut:
     def _check_is_later(self, change: Change) -> None:
         if self._target.time_us is not None and change.time_us > now_us() + CLOCK_LEAD_US:
             raise DataError(
-                f"whether the commit at position {change.position} was before {self._target} cannot be told: it is "
-                f"dated {shown(change.time_us)}, which is yet to come",
+                f"cannot determine whether the commit at position {change.position} precedes {self._target}: "
+                f"its timestamp {shown(change.time_us)} is in the future",
                 sqlstate="22023",
-                hint="A clock is or was wrong. Restore all, or up to a transaction; SHOW COMMITS lists them.",
+                hint="A clock is or was wrong. Restore everything, or up to a transaction from SHOW COMMITS.",
             )
 
 
@@ -218,9 +218,9 @@ def _histories(objects: Objects, name: str | None) -> _Histories:
     if not histories:
         raise OperationalError(
             f'the archive "{objects.location}" has no base backup'
-            + (f' in a timeline "{name}"' if name else ""),
+            + (f' in timeline "{name}"' if name else ""),
             sqlstate="58P01",
-            hint="Check the location. In the database, SHOW ARCHIVE tells what is wrong, and BACKUP takes one.",
+            hint="Check the location. In the source database, check SHOW ARCHIVE for errors and run BACKUP.",
         )
     return histories
 
@@ -248,16 +248,16 @@ def _not_there(objects: Objects, histories: _Histories, target: Target) -> DataE
             if not is_within and (reach := timeline.reach(base)) is not None:
                 spans.append(_Span(timeline, base, reach))
     return DataError(
-        f'the archive "{objects.location}" does not have {target}',
+        f'the archive "{objects.location}" does not cover {target}',
         sqlstate="22023",
         detail=_told(spans),
-        hint="Take a moment that it has. Without any, all is restored that it has.",
+        hint="Choose a time that the archive covers, or omit it to restore everything.",
     )
 
 
 def _told(spans: Sequence[_Span]) -> str:
     return "\n".join(
-        f"Timeline {one.timeline.name} goes from {shown(one.base.end_us)} to {shown(one.reach.until_us)}."
+        f"Timeline {one.timeline.name} covers {shown(one.base.end_us)} to {shown(one.reach.until_us)}."
         for one in spans
     )
 
@@ -270,11 +270,11 @@ def _check_is_free(path: Path) -> bool:
         if path.is_dir() and not any(path.iterdir()):
             return True
     except OSError as error:
-        raise file_error(error, f'cannot look at "{path}"') from None
+        raise file_error(error, f'could not access "{path}"') from None
     raise OperationalError(
-        f'"{path}" is there already, and is no empty directory',
+        f'"{path}" already exists and is not an empty directory',
         sqlstate="58P02",
-        hint="Nothing is restored over anything. Name a new directory.",
+        hint="A restore never overwrites files. Specify a new directory.",
     )
 
 

@@ -77,7 +77,7 @@ def scratch_place(gateway: Gateway) -> Iterator[ScratchPlace]:
     try:
         folder.mkdir()
     except OSError as error:
-        raise file_error(error, "cannot make a directory to restore into") from None
+        raise file_error(error, "could not create a directory to restore into") from None
     try:
         yield ScratchPlace(folder, max(threads // 2, 1), f"{max(memory_bytes // 4, _LEAST_BYTES)} bytes")
     finally:

@@ -55,13 +55,15 @@ class Shipper:
             self._await_sending()
             interruption.check()
             if relay.is_foreign:
-                raise OperationalError(FOREIGN, sqlstate="55000", hint="BACKUP begins it at once.")
+                raise OperationalError(
+                    FOREIGN, sqlstate="55000", hint="Run BACKUP to start the new timeline now."
+                )
             self._troubles.raise_after("send", failures + 1)  # One may have begun before.
             if time.monotonic() > ends_at or self._closed.is_set() or not self._source.sends:
                 raise OperationalError(
                     "the archive does not have the latest commits yet",
                     sqlstate="57P03",
-                    hint="SHOW ARCHIVE tells how far it is. Try again.",
+                    hint="Check the progress with SHOW ARCHIVE, then retry.",
                     retryable=True,
                 )
 

@@ -37,7 +37,7 @@ class Troubles:
             self._counts[work] += 1
         else:
             if self._errors.pop(work, None) is not None:
-                log.info("archive (%s): works again", work)
+                log.info("archive (%s): recovered", work)
 
     def has(self, work: str) -> bool:
         """Whether its last try has failed."""

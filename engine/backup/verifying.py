@@ -59,10 +59,10 @@ def _named(own: Sequence[Timeline], backup: str | None) -> tuple[Timeline, BaseB
                 return timeline, timeline.base(id_)
     if backup is None:
         raise OperationalError(
-            "the archive has no base backup yet", sqlstate="55000", hint="BACKUP makes one."
+            "the archive has no base backup yet", sqlstate="55000", hint="Run BACKUP to create one."
         )
     raise ProgrammingError(
-        f'there is no backup "{backup}"', sqlstate="42704", hint="SHOW BACKUPS lists them."
+        f'backup "{backup}" does not exist', sqlstate="42704", hint="SHOW BACKUPS lists the backups."
     )
 
 
@@ -100,13 +100,13 @@ def _compare(base: BaseBackup, found: Checksums, expected: Checksums, unsettled:
     if differing:
         lines = [_difference(part, found, expected) for part in differing[:_SHOWN]]
         raise LogDamagedError(
-            f'the backup "{base.id}" restores other rows than the database has',
+            f'rows restored from backup "{base.id}" differ from the database',
             detail="\n".join(lines + ["…"] * bool(differing[_SHOWN:])),
-            hint="BACKUP FULL makes a new one of the database as it is. In a cluster, CHECK REPLICAS first.",
+            hint="Run BACKUP FULL to back up the current state. In a cluster, run CHECK REPLICAS first.",
         )
 
 
 def _difference(part: TablePart, found: Checksums, expected: Checksums) -> str:
     restored, running = (f"{one[part].rows} rows" if part in one else "no table" for one in (found, expected))
-    told = f"{restored} with other values" if restored == running else f"{restored}, and not {running}"
+    told = f"{restored} with different values" if restored == running else f"{restored}, expected {running}"
     return f"{part.schema}.{part.table} on shard {part.shard}: {told}"

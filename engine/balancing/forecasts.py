@@ -33,8 +33,8 @@ def _of_disks(state: State) -> Iterator[tuple[float, Advice]]:
         left_s = full_in_s(node)
         if left_s is not None and left_s < _WEEK_S:
             daily = size_text(-(node.free_trend or 0) * DAY_S)
-            what = f"make room, or add nodes: its disk is full in {time_text(left_s)}"
-            why = f"{size_text(node.free_bytes or 0)} are free, {daily} less each day"
+            what = f"free disk space or add nodes: its disk will be full in {time_text(left_s)}"
+            why = f"{size_text(node.free_bytes or 0)} free, shrinking by {daily} per day"
             yield left_s, Advice(Kind.FORECAST, f"node {node.name}", what, why)
 
 
@@ -45,14 +45,14 @@ def _of_shards(state: State) -> Iterator[tuple[float, Advice]]:
             growth, rise = shard.bytes_trend or 0.0, shard.load_trend or 0.0
             left_s = _reached_in_s(limits.shard_bytes - shard.bytes, growth)
             if left_s is not None and left_s < _WEEK_S:
-                what = f"expect it to be too large in {time_text(left_s)}"
-                why = f"{size_text(shard.bytes)}, {size_text(growth * DAY_S)} more each day"
+                what = f"expected to exceed the size limit in {time_text(left_s)}"
+                why = f"{size_text(shard.bytes)}, growing by {size_text(growth * DAY_S)} per day"
                 why += f"; the limit is {size_text(limits.shard_bytes)}"
                 yield left_s, Advice(Kind.FORECAST, about(table, shard), what, why)
             left_s = _reached_in_s(limits.shard_load - shard.load, rise)
             if left_s is not None and left_s < DAY_S:
-                what = f"expect it to be too busy in {time_text(left_s)}"
-                why = f"{load_text(shard.load)}, {rise * HOUR_S:,.0f} more each hour"
+                what = f"expected to exceed the load limit in {time_text(left_s)}"
+                why = f"{load_text(shard.load)}, growing by {rise * HOUR_S:,.0f} per hour"
                 why += f"; the limit is {limits.shard_load:,.0f}"
                 yield left_s, Advice(Kind.FORECAST, about(table, shard), what, why)
 

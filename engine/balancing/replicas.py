@@ -29,11 +29,11 @@ def for_leaving_nodes(state: State, emptied: Collection[str]) -> Iterator[Advice
             taken.append(takers[0].name)
             nodes.append(takers[0].name)
         if not taken:
-            what = f"add a node, or make room on one: none can take a replica of {group.name}"
+            what = f"add a node or free disk space: no node can host a replica of {group.name}"
             yield Advice(Kind.LEAVING, f"group {group.name}", what, why)
             continue
         nodes += [node for node in leaving[len(taken) :] if state.node(node) is not None]
-        what = f"have {', '.join(taken)} keep it in the place of {', '.join(leaving[: len(taken)])}"
+        what = f"replace {', '.join(leaving[: len(taken)])} with {', '.join(taken)}"
         yield _moving(Kind.LEAVING, group, nodes, what, why, is_automatic=group.primary is not None)
 
 
@@ -52,7 +52,7 @@ def for_zones(state: State) -> Iterator[Advice]:
             if taker is not None and _zones(state, [*others, taker.name]) > _zones(state, group.nodes):
                 zones = counted(_zones(state, group.nodes), "zone")
                 why = f"its {len(group.nodes)} replicas are in {zones}, and none is in {taker.zone}"
-                what = f"have {taker.name} keep it in the place of {giver}"
+                what = f"replace {giver} with {taker.name}"
                 yield _moving(
                     Kind.ZONES, group, [*others, taker.name], what, why, is_automatic=group.is_formed
                 )
@@ -81,13 +81,16 @@ def for_evenness(state: State) -> Iterator[Advice]:
     if moves:
         group, giver, taker = min(moves, key=rank)
         nodes = [*(node for node in group.nodes if node != giver), taker.name]
-        what = f"have {taker.name} keep it in the place of {giver}"
-        why = f"{giver} keeps {kept[giver]} groups, {taker.name} {kept[taker.name] or 'none'}"
+        what = f"replace {giver} with {taker.name}"
+        why = f"{giver} hosts {kept[giver]} groups, {taker.name} hosts {kept[taker.name] or 'none'}"
         yield _moving(Kind.UNEVEN, group, nodes, what, why, is_automatic=group.is_formed)
     elif free and replicas is not None:
-        what = f"add {counted(replicas - len(free), 'node')}: {replicas} that keep no group form one"
+        what = f"add {counted(replicas - len(free), 'node')}: a new group needs {replicas} unused nodes"
         yield Advice(
-            Kind.UNEVEN, f"node {', '.join(free)}", what, "no group is kept there, and none can be taken over"
+            Kind.UNEVEN,
+            f"node {', '.join(free)}",
+            what,
+            "no group is hosted there, and none can be moved there",
         )
 
 

@@ -79,7 +79,7 @@ def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
     if is_busy and (step := _for_keys(table, shard)) is not None:
         return step
     if after > (_FOR_LOAD_MOST if is_busy else _FOR_SIZE_MOST):
-        return _Step("spread the table over groups of nodes: it has enough shards")
+        return _Step("distribute the table over replication groups: it already has enough shards")
     if table.kind == "range":
         if not is_busy:
             return _Step("split it in the middle", f"SPLIT SHARD {shard.number} OF {table.name}")
@@ -87,26 +87,25 @@ def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
             return _Step(
                 f"split it at {cut.values}", f"SPLIT SHARD {shard.number} OF {table.name} AT ({cut.values})"
             )
-        return _Step("give its statements a condition on the whole shard key: few have one")
+        return _Step("filter on the full shard key: few of its statements do")
     if table.kind not in _HASHED:
         return _Step("move some of its values to another shard")
     if stands_out:
-        return _Step("shard the table by a key with more values: the other shards have far less")
+        return _Step("choose a shard key with more distinct values: the shards are skewed")
     cascade = " CASCADE" if table.beside else ""
-    return _Step(f"give the table {after} shards", f"ALTER TABLE {table.name} SHARDS {after}{cascade}")
+    return _Step(f"reshard the table to {after} shards", f"ALTER TABLE {table.name} SHARDS {after}{cascade}")
 
 
 def _for_keys(table: Table, shard: Shard) -> _Step | None:
     """What to do if the keys that are asked for let no split help."""
     if (key := ruling_key(shard.keys, shard.load)) is not None:
         return _Step(
-            f"ask less for the key {key.values}: it has {key.load / shard.load:.0%}, and cannot be split"
+            f"reduce traffic to the hot key {key.values}: it has {key.load / shard.load:.0%} of the load and "
+            "cannot be split"
         )
     is_keyed = sum(key.load for key in shard.keys) > shard.load / 2
     if table.kind == "range" and is_keyed and best_cut(shard.keys, shard.load / 2) is None:
-        return _Step(
-            "shard the table by hash: the keys that are asked for move on, and would leave any split behind"
-        )
+        return _Step("shard the table by hash: the hot range keeps moving, so a split would not help")
     return None
 
 
@@ -128,10 +127,8 @@ def _over_groups(state: State, kind: Kind, table: Table, shard: Shard) -> _Step:
             return _Step(f"{piece.what} to {taker.name}", f"{piece.begin} TO GROUP {named(taker.name)}")
     step = _for_keys(table, shard) if kind is Kind.BUSY else None
     if step is None and table.is_pinned:
-        return _Step(
-            "name more groups for the table: it is pinned to its own, and none of them has much less"
-        )
-    return step or _Step("add nodes for another group: none has much less")
+        return _Step("add groups to the table's ON clause: none of its groups is much less loaded")
+    return step or _Step("add nodes for another group: no group is much less loaded")
 
 
 def _burden(state: State, group: Group, figure: float) -> tuple[float, float]:
@@ -160,11 +157,11 @@ def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_
     half = shard.bytes // 2
     if table.kind == "range" and kind is Kind.BUSY:
         if (cut := best_cut(shard.keys, wanted)) is not None:
-            what = f"split it at {cut.values}, and move the keys from there on, with {load_text(cut.load)},"
+            what = f"split it at {cut.values} and move the upper part ({load_text(cut.load)})"
             yield _Piece(what, f"SPLIT {of} AT ({cut.values})", half, cut.load)
     elif table.kind == "range":
         # Where the middle is, is not known here: all of the load may be above it.
-        yield _Piece("split it in the middle, and move the upper half", f"SPLIT {of}", half, shard.load)
+        yield _Piece("split it in the middle and move the upper half", f"SPLIT {of}", half, shard.load)
     elif (
         table.kind in _HASHED
         and shard.parts > 1

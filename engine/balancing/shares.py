@@ -44,7 +44,7 @@ def for_spare_groups(state: State) -> Iterator[Advice]:
     spare = spare_groups(state)
     for group in (group for group in state.groups if group.name in spare):
         twin, about = spare[group.name], f"group {group.name}"
-        why = "all its nodes leave" if twin is None else f"{twin.name} is on the same nodes"
+        why = "all its nodes are leaving" if twin is None else f"{twin.name} is on the same nodes"
         takers = [other for other in state.groups if other.name not in spare] if twin is None else [twin]
         can_move = all(one.primary is not None for one in (group, *takers))
         for table in state.tables_in(group):
@@ -54,7 +54,7 @@ def for_spare_groups(state: State) -> Iterator[Advice]:
                 statement = f"MOVE SHARD {shard.number} OF {table.name} TO GROUP {named(twin.name)}"
             what = f"move its {size_text(shard.bytes)} of {table.name} to {', '.join(one.name for one in takers)}"
             fits = all(state.has_room(one, shard.bytes // len(takers)) for one in takers)
-            reason = why if fits else f"{why}; the disks there have no room yet"
+            reason = why if fits else f"{why}; the target disks do not have enough space yet"
             is_automatic = can_move and fits and not table.is_changing
             yield Advice(Kind.SPARE, about, what, reason, statement, is_automatic, table.name)
         if not state.tables_in(group):
@@ -78,7 +78,7 @@ def for_shares(state: State) -> Iterator[Advice]:
         fits = all(state.has_room(group, size // len(groups)) for group in lacking)
         is_automatic = fits and all(group.is_whole for group in groups) and not table.is_changing
         about, statement = f"table {table.name}", f"REBALANCE {table.name}"
-        yield Advice(Kind.SHARE, about, f"give {names} a share", why, statement, is_automatic, table.name)
+        yield Advice(Kind.SHARE, about, f"extend it to {names}", why, statement, is_automatic, table.name)
 
 
 def _can_spread(state: State, table: Table) -> bool:

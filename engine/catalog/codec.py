@@ -131,7 +131,7 @@ def _uncommitted_from_json(value: Any) -> Uncommitted:
         for level in _field(value, "levels", list)
     )
     if not levels:
-        raise MalformedCatalogError("what is not committed has no state to go back to")
+        raise MalformedCatalogError("uncommitted change has no state to roll back to")
     return Uncommitted(_field(value, "transaction", str), levels)
 
 
@@ -157,9 +157,7 @@ def _from_json(kind: Any, value: Any) -> Any:
         return kind(value)
     elif _is(value, kind) or (kind is float and _is(value, int)):
         return value
-    raise MalformedCatalogError(
-        f"found {value!r} among its tasks, keys or settings, where a {kind.__name__} should be"
-    )
+    raise MalformedCatalogError(f"expected {kind.__name__} in tasks, keys or settings, found {value!r}")
 
 
 @cache
@@ -180,7 +178,7 @@ def _alerts_from_json(value: Any) -> AlertRules:
     try:
         return rules_from_json(value)
     except (ValueError, KeyError, TypeError) as error:
-        raise MalformedCatalogError(f"its rules of alerts cannot be read: {error}") from None
+        raise MalformedCatalogError(f"its alert rules cannot be read: {error}") from None
 
 
 def table_to_json(table: Table) -> dict[str, Any]:
@@ -415,7 +413,7 @@ def _list_if_there(value: Any, name: str) -> list[Any]:
 def _field(value: Any, name: str, kind: type[_T]) -> _T:
     """The field `name` of a JSON object, which must be of this type."""
     if not isinstance(value, dict):
-        raise MalformedCatalogError(f'found {value!r} where an object with "{name}" should be')
+        raise MalformedCatalogError(f'expected an object with "{name}", found {value!r}')
     found: Any = value.get(name)
     if not _is(found, kind):
         raise MalformedCatalogError(f'"{name}" is {found!r}, not {kind.__name__}')

@@ -146,10 +146,10 @@ def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
         if not shard_key or not shard_key <= {name.lower() for name in key}:
             by = f"the shard key ({', '.join(column.name for column in strategy.key)})"
             raise NotSupportedError(
-                f"the unique key ({', '.join(key)}) does not contain {by if shard_key else 'a shard key'}, "
-                "so no shard could keep it unique",
-                hint="Shard by columns of the unique key; or DROP the CONSTRAINT, and ADD it when the table has its"
-                " new shards. Over groups every unique key needs the shard key.",
+                f"unique key ({', '.join(key)}) does not contain {(by if shard_key else 'a shard key')}, so "
+                "it cannot be enforced per shard",
+                hint="Shard by columns of the unique key, or drop the constraint and add it again after "
+                "resharding. On a distributed table, every unique key must contain the shard key.",
                 position=position,
             )
 
@@ -179,7 +179,7 @@ def _like(other: Table, clause: ShardClause, key: tuple[KeyColumn, ...], shape: 
     """The strategy of the table that COLOCATE WITH names, for this table's key."""
     if not other.shard_key:
         raise ProgrammingError(
-            f'"{other.name}" has no shard key to be co-located by',
+            f'cannot co-locate with "{other.name}": it has no shard key',
             sqlstate="42P17",
             position=clause.position,
         )
@@ -189,7 +189,7 @@ def _like(other: Table, clause: ShardClause, key: tuple[KeyColumn, ...], shape: 
     theirs = [column.type for column in other.strategy.key]
     if [column.type for column in key] != theirs:
         raise ProgrammingError(
-            f'the shard key must have the types of that of "{other.name}": {", ".join(theirs)}',
+            f'''shard key types must match those of "{other.name}": {", ".join(theirs)}''',
             sqlstate="42804",
             position=clause.position,
         )
@@ -209,9 +209,9 @@ def _like(other: Table, clause: ShardClause, key: tuple[KeyColumn, ...], shape: 
             raise NotSupportedError(f"tables cannot be co-located by {other.strategy.kind}")
     if (clause.kind is not None and clause.kind != strategy.kind) or clause.bounds or clause.entries:
         raise ProgrammingError(
-            f'COLOCATE WITH takes the strategy of "{other.name}", which is {strategy.clause()}',
+            f'COLOCATE WITH requires the strategy of "{other.name}", which is {strategy.clause()}',
             sqlstate="42P17",
-            hint="Leave the SHARD BY clause out, or name only its key columns with the same kind.",
+            hint="Omit the SHARD BY clause, or give only the same strategy and the key columns.",
             position=clause.position,
         )
     _check_counts(clause, strategy)
@@ -225,7 +225,7 @@ def _key_column(name: str, columns: dict[str, Column], clause: ShardClause) -> K
         raise ProgrammingError(
             f'shard key column "{name}" is not a column of the table',
             sqlstate="42703",
-            hint=f"It has {', '.join(known.name for known in columns.values())}.",
+            hint=f"Available columns: {', '.join(known.name for known in columns.values())}.",
             position=clause.position,
         )
     return KeyColumn(column.name, column.type)
@@ -246,8 +246,9 @@ def _evaluated(
 def _check_counts(clause: ShardClause, strategy: Strategy) -> None:
     if clause.shards is not None and clause.shards != strategy.shard_count:
         raise ProgrammingError(
-            f"SHARDS {clause.shards} does not fit: the clause makes {strategy.shard_count} shards",
+            f"SHARDS {clause.shards} conflicts with the sharding clause, which defines {strategy.shard_count}"
+            " shards",
             sqlstate="42P17",
-            hint="Leave SHARDS out.",
+            hint="Omit SHARDS.",
             position=clause.position,
         )

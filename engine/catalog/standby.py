@@ -35,9 +35,9 @@ class Source:
 def takes_no_changes() -> OperationalError:
     """The error for whoever wants to change a standby."""
     return OperationalError(
-        "the database is a standby, and takes no changes but those of its source",
+        "cannot write to a standby database",
         sqlstate="25006",
-        hint="Make the change at the source, which SHOW STANDBY tells. PROMOTE has this database take its place.",
+        hint="Write to the source (see SHOW STANDBY), or run PROMOTE to make this database writable.",
     )
 
 
@@ -46,5 +46,5 @@ def no_standby() -> OperationalError:
     return OperationalError(
         "the database is not a standby",
         sqlstate="55000",
-        hint="It takes changes already. A standby is made by duckraft restore --follow.",
+        hint="The database already accepts writes. Create a standby with duckraft restore --follow.",
     )

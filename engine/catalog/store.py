@@ -68,8 +68,8 @@ class CatalogStore:
         """Write the first catalog of a new database. Raises CatalogFileError if there is one, and as `save`."""
         if self.path.exists():
             raise CatalogFileError(
-                f'"{self.path}" exists already',
-                hint="There is a database in this directory. Open it, or give the path of an empty directory.",
+                f'"{self.path}" already exists',
+                hint="This directory already contains a database. Open it, or specify an empty directory.",
             )
         self.save(catalog)
 
@@ -113,9 +113,9 @@ class CatalogStore:
         """
         if self._failure is not None:
             raise OperationalError(
-                f'the catalog file "{self.path}" could not be made durable: {self._failure.strerror}',
+                f'could not fsync catalog file "{self.path}": {self._failure.strerror}',
                 sqlstate="58030",
-                hint="Check the disk, then open the database again: it keeps what is found to be on disk.",
+                hint="Check the disk, then reopen the database to recover what is on disk.",
             )
         new = self.path.with_name(f"{CATALOG_NAME}.new")
         try:
@@ -125,16 +125,16 @@ class CatalogStore:
             with suppress(OSError):
                 new.unlink(missing_ok=True)
             raise file_error(
-                error, f'cannot write the catalog file "{self.path}"; the old one stays in force'
+                error, f'could not write catalog file "{self.path}"; the previous version remains in effect'
             ) from None
         try:
             sync_directory(self.path.parent)
         except OSError as error:
             self._failure = error
             raise OperationalError(
-                f'cannot make the change of the catalog file "{self.path}" durable: {error.strerror}',
+                f'could not fsync the change to catalog file "{self.path}": {error.strerror}',
                 sqlstate="40003",
-                hint="Check the disk, then open the database again, and look whether the change is there.",
+                hint="Check the disk, then reopen the database and check whether the change was applied.",
                 outcome_known=False,
             ) from None
         self.format = _format_of(catalog)
@@ -154,7 +154,7 @@ class MemoryCatalogStore:
     def load(self) -> Catalog:
         """The catalog that was kept last."""
         if self._catalog is None:
-            raise InternalError("the catalog in memory is read before it is made")
+            raise InternalError("in-memory catalog read before it was created")
         return self._catalog
 
     def save(self, catalog: Catalog) -> None:
@@ -218,7 +218,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
     try:
         outer = json.loads(raw)
     except (ValueError, RecursionError):
-        raise MalformedCatalogError("it is not JSON, or cut short") from None
+        raise MalformedCatalogError("it is truncated or not valid JSON") from None
     if not isinstance(outer, dict) or outer.keys() != {"checksum", "format", "catalog"}:
         raise MalformedCatalogError("it is JSON, but not a catalog")
     found, body = outer["format"], outer["catalog"]
@@ -230,7 +230,7 @@ def _opened(raw: bytes) -> tuple[int, Catalog]:
         raise NewerFormatError(found)
     # The checksum is over values: a blank that became a line break keeps it, and still says that something wrote here.
     if raw != _envelope(found, body):
-        raise MalformedCatalogError("its checksum is right, but it is not as duckraft writes it")
+        raise MalformedCatalogError("its checksum is valid, but its content is not as duckraft writes it")
     return found, catalog_from_json(body)
 
 

@@ -90,7 +90,7 @@ def replication(value: str) -> tuple[ReplicationMode, int]:
         raise ProgrammingError(
             f'invalid value for "replication_mode": "{value}"',
             sqlstate="22023",
-            hint="It is sync, semi sync (k) or async; k replicas must have a commit, 1 to 99.",
+            hint="Use sync, async, or semi sync (k), where k (1 to 99) replicas must acknowledge a commit.",
         )
     if found[1]:
         return ReplicationMode(found[1].lower()), 0
@@ -108,7 +108,7 @@ def _balancer(value: str) -> str:
         raise ProgrammingError(
             f'invalid value for "read_balancer": "{value}"',
             sqlstate="22023",
-            hint=f"It is one of {', '.join(Balancer)}.",
+            hint=f"Valid values: {', '.join(Balancer)}.",
         )
     return words
 
@@ -120,7 +120,7 @@ def replicas_of(value: str) -> int | None:
         return None
     if not _REPLICAS.fullmatch(text):
         raise ProgrammingError(
-            f'invalid value for "replicas": "{value}"', sqlstate="22023", hint="It is all, or 1 to 99."
+            f'invalid value for "replicas": "{value}"', sqlstate="22023", hint="Use all, or 1 to 99."
         )
     return int(text)
 
@@ -129,7 +129,7 @@ def _balancing(value: str) -> str:
     word = value.strip().lower()
     if word not in _BALANCING:
         raise ProgrammingError(
-            f'invalid value for "balancing": "{value}"', sqlstate="22023", hint="It is off, advise or on."
+            f'invalid value for "balancing": "{value}"', sqlstate="22023", hint="Use off, advise or on."
         )
     return word
 
@@ -141,7 +141,7 @@ def size_bytes(value: str) -> int:
         raise ProgrammingError(
             f'invalid value for "shard_size_limit": "{value}"',
             sqlstate="22023",
-            hint="It is a whole number with MB, GB or TB, such as 10GB.",
+            hint="Use an integer with MB, GB or TB, such as 10GB.",
         )
     return int(found[1]) * _UNIT_BYTES[found[2].upper()]
 
@@ -156,7 +156,7 @@ def _load(value: str) -> str:
         raise ProgrammingError(
             f'invalid value for "shard_load_limit": "{value}"',
             sqlstate="22023",
-            hint="It is a number of statements a second, 1 or more.",
+            hint="Use a number of statements per second, at least 1.",
         )
     return value.strip()
 
@@ -169,7 +169,7 @@ def _duration(name: str, default: str, least: str, most: str, description: str, 
         is_zero = given_ms == 0 and zero != ""
         if not is_zero and not milliseconds(least, name) <= given_ms <= milliseconds(most, name):
             raise ProgrammingError(
-                f'{value} is outside the valid range for "{name}"', sqlstate="22023", hint=f"It is {takes}."
+                f'{value} is outside the valid range for "{name}"', sqlstate="22023", hint=f"Use {takes}."
             )
         return shown(given_ms)
 
@@ -186,7 +186,7 @@ def webhook_url(value: str) -> str:
         raise ProgrammingError(
             f'invalid value for "alert_webhook": "{value}"',
             sqlstate="22023",
-            hint="It is a URL that begins with https:// or http://, or none.",
+            hint="Use an https:// or http:// URL, or none.",
         )
     return url
 
@@ -216,7 +216,7 @@ def _cluster_name(value: str) -> str:
         raise ProgrammingError(
             f'invalid value for "cluster_name": "{value}"',
             sqlstate="22023",
-            hint=f"It has at most {_NAME_CHARACTERS_MAX} characters, in one line.",
+            hint=f"Use at most {_NAME_CHARACTERS_MAX} characters on one line.",
         )
     return name
 
@@ -226,8 +226,8 @@ _ALL = (
         "replication_mode",
         "semi sync (1)",
         "sync, semi sync (k), async",
-        "When a commit is acknowledged: once all replicas in sync have it, k replicas, or the primary alone, so that a "
-        "failover may lose it. Tables can have a mode of their own",
+        "What a commit waits for: all in-sync replicas, k replicas, or only the primary (a failover may lose "
+        "it). Tables can override it",
         _mode,
     ),
     _duration(
@@ -235,51 +235,51 @@ _ALL = (
         "100ms",
         "20ms",
         "10s",
-        "How often the primary tells the others that it is there",
+        "Interval between the primary's heartbeats",
     ),
     _duration(
         "failure_timeout",
         "500ms",
         f"{FAILURE_TIMEOUT_LEAST_MS}ms",
         "1min",
-        f"After how long without a heartbeat the others elect a new primary; at least {HEARTBEATS_MISSED} heartbeats",
+        f"Time without a heartbeat before an election; at least {HEARTBEATS_MISSED} heartbeats",
     ),
     _duration(
         "absence_timeout",
         "5s",
         "1s",
         "10min",
-        "After how long without an answer a node counts as gone, so that SYNC commits do not wait for it",
+        "Time before an unresponsive node is considered down and SYNC commits stop waiting for it",
     ),
     _duration(
         "replica_lag_limit",
         "0",
         "10ms",
         "1d",
-        "How far a replica may be behind and still answer reads; WEAK ones it always does",
-        zero="any time",
+        "Maximum lag at which a replica serves reads, except WEAK reads",
+        zero="no limit",
     ),
     Setting(
         "read_balancer",
         Balancer.WEIGHTED.value,
         ", ".join(Balancer),
-        "How the shards of a large query are dealt to nodes: in turn, by threads, by running statements, by health, or "
-        "by threads within the zone of the asked node",
+        "How a large query's shards are assigned to nodes: round robin, or by threads, running statements, "
+        "health, or threads in the coordinator's zone",
         _balancer,
     ),
     Setting(
         "replicas",
         ALL_NODES,
         "all, 1 to 99",
-        "How many nodes keep each shard. A cluster of more nodes forms groups, over which new tables with SHARD BY are "
-        "spread",
+        "Replicas per shard. A larger cluster forms replication groups and distributes new SHARD BY tables "
+        "over them",
         lambda value: str(replicas_of(value) or ALL_NODES),
     ),
     Setting(
         "balancing",
         "advise",
         ", ".join(_BALANCING),
-        "Whether the cluster says what should be split or moved (SHOW ADVICE), and whether it does so by itself",
+        "Whether shard splits and moves are recommended (SHOW ADVICE) or run automatically",
         _balancing,
     ),
     _duration(
@@ -287,35 +287,35 @@ _ALL = (
         "30s",
         "1s",
         "1h",
-        "How often the primary looks for something to split or move; a load must last for twice as long",
+        "Interval between balancing checks; load must persist for two intervals",
     ),
     Setting(
         "shard_size_limit",
         "50GB",
         "a size in MB, GB or TB",
-        "Beyond which a shard is too large, with those of co-located tables, uncompressed",
+        "Uncompressed size above which a shard is too large, including co-located tables",
         _size,
     ),
     Setting(
         "shard_load_limit",
         "1000",
         "1 or more",
-        "Beyond how many statements a second a shard is too busy, with those of co-located tables",
+        "Statements per second above which a shard is too busy, including co-located tables",
         _load,
     ),
     Setting(
         "alert_webhook",
         "none",
         "a URL, none",
-        "Where alerts are sent; SHOW ALERT_WEBHOOK has the whole URL",
+        "URL that receives alerts; SHOW ALERT_WEBHOOK shows it unmasked",
         lambda value: webhook_url(value) or "none",
         masked_url,
     ),
     Setting(
         "cluster_name",
         UNNAMED,
-        "a text, none",
-        "The name of the cluster in alerts; without one, its identity",
+        "a string, none",
+        "Cluster name in alerts; defaults to the cluster ID",
         _cluster_name,
     ),
 )
@@ -375,7 +375,9 @@ def setting_named(name: str) -> Setting:
     found = SETTINGS.get(name.lower())
     if found is None:
         raise ProgrammingError(
-            f'the cluster has no setting "{name}"', sqlstate="42704", hint=f"There are {', '.join(SETTINGS)}."
+            f'cluster setting "{name}" does not exist',
+            sqlstate="42704",
+            hint=f"Cluster settings: {', '.join(SETTINGS)}.",
         )
     return found
 
@@ -392,6 +394,6 @@ def checked(values: Mapping[str, str], name: str, value: str | None) -> str:
         raise ProgrammingError(
             f'"failure_timeout" must be at least {HEARTBEATS_MISSED} times "heartbeat_interval"',
             sqlstate="22023",
-            hint="Lengthen the timeout first, or shorten the interval first.",
+            hint="Increase the timeout or decrease the interval first.",
         )
     return text

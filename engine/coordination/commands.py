@@ -124,7 +124,7 @@ def decode_command(data: bytes) -> tuple[Action, Retry | None]:
     except (ValueError, TypeError, KeyError) as error:
         raise InternalError(
             f"a command of the coordination store cannot be read: {error}",
-            hint="Another version of duckraft wrote it: use that one or a newer one.",
+            hint="It was written by another version of duckraft. Use that version or a later one.",
         ) from error
 
 
@@ -162,7 +162,7 @@ def told(result: Result, kind: type[_Told]) -> _Told:
     if isinstance(result, Refused) and result.lease:
         raise lease_is_over(result.lease)
     if not isinstance(result, kind):
-        raise InternalError(f"a command whose result is a {kind.__name__} has {result}")
+        raise InternalError(f"expected a command result of type {kind.__name__}, got {result}")
     return result
 
 

@@ -79,7 +79,7 @@ class ClusterConfiguration:
         if not outcome.succeeded:
             raise SerializationError(
                 f"the cluster's configuration has changed since version {based_on}",
-                hint="Read it again, and decide anew.",
+                hint="Reload the configuration and retry.",
             )
         return _configuration(outcome.responses[-1].entries)
 

@@ -119,7 +119,7 @@ class CopiedStore(Store):
         try:
             replace_file(self._file, json.dumps(fields).encode())
         except OperationalError as error:
-            log.warning("cannot keep a copy of the coordination store: %s", error.message)
+            log.warning("could not save a copy of the coordination store: %s", error.message)
 
 
 def _is_older(entries: Iterable[KeyValue], copy: Iterable[KeyValue]) -> bool:

@@ -100,18 +100,18 @@ def refused(error: RefusedError) -> Error:
         message in error.message for message in _UNKNOWN_USER
     ):
         return OperationalError(
-            f"etcd refuses this client: {error.message}",
+            f"etcd denied access: {error.message}",
             sqlstate="28000",
-            hint="--etcd-user and --etcd-password-file say who logs in; he must have the right to read and write all "
-            "keys that begin with --etcd-prefix.",
+            hint="Check --etcd-user and --etcd-password-file. The user needs read and write permission on all "
+            "keys under --etcd-prefix.",
         )
     if error.code == Code.RESOURCE_EXHAUSTED:
         return OperationalError(
-            f"etcd takes nothing more: {error.message}",
+            f"etcd no longer accepts writes: {error.message}",
             sqlstate="53100",
-            hint="Compact and defragment it, then disarm its alarm.",
+            hint="Compact and defragment etcd, then disarm its alarm.",
         )
-    return OperationalError(f"etcd refuses this: {error.message}")
+    return OperationalError(f"etcd rejected the request: {error.message}")
 
 
 def parsed(answer: bytes) -> Any:
@@ -119,7 +119,7 @@ def parsed(answer: bytes) -> Any:
     try:
         return json.loads(answer)
     except ValueError:
-        raise http.client.HTTPException(f"no JSON but {answer[:80]!r}") from None
+        raise http.client.HTTPException(f"expected JSON, got {answer[:80]!r}") from None
 
 
 def refusal_in(answer: Any) -> RefusedError:

@@ -77,7 +77,7 @@ class Gateway:
         Raises ProgrammingError for what is no such URL.
         """
         if not end_points:
-            raise ProgrammingError("an etcd cluster has at least one end point")
+            raise ProgrammingError("at least one etcd endpoint is required")
         for url in end_points:
             check_url(url)
         self._end_points = [_EndPoint(url) for url in end_points]
@@ -95,7 +95,7 @@ class Gateway:
         Raises StoreUnavailableError; RefusedError if etcd would refuse it anywhere.
         """
         deadline = time.monotonic() + timeout_s
-        reason = "no time was given"
+        reason = "timed out before the first attempt"
         tried = 0
         while (remaining_s := deadline - time.monotonic()) > 0:
             end_point = self._best()
@@ -271,9 +271,9 @@ class Gateway:
         return StoreUnavailableError(
             "etcd cannot be reached, or has no quorum"
             if outcome_known
-            else "etcd gave no answer to a change: whether it was made is not known",
+            else "etcd did not respond to a write; its outcome is unknown",
             detail=reason,
-            hint=f"Its end points are {', '.join(each.url for each in self._end_points)}.",
+            hint=f"Endpoints: {', '.join(each.url for each in self._end_points)}.",
             sqlstate=None if outcome_known else "40003",
             retryable=outcome_known,
             outcome_known=outcome_known,
@@ -288,7 +288,7 @@ def check_url(url: str) -> None:
     except ValueError:
         good = False
     if not good:
-        raise ProgrammingError(f'"{url}" is no end point of etcd', hint="Write it as http://HOST:PORT.")
+        raise ProgrammingError(f'invalid etcd endpoint "{url}"', hint="Use the form http://HOST:PORT.")
 
 
 def _authorization(token: str) -> dict[str, str]:

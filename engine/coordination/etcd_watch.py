@@ -163,8 +163,8 @@ class EtcdWatch(Watch):
                 return
             if result.get("created") and revision_of(result) < self._seen:
                 self._fail(
-                    f"etcd is at revision {revision_of(result)} and was at {self._seen}: "
-                    "it has lost data, or this member of it is behind"
+                    f"etcd went back from revision {self._seen} to {revision_of(result)}: it has lost data, "
+                    "or this member is lagging"
                 )
                 return
             self._seen = max(self._seen, revision_of(result))
@@ -187,8 +187,8 @@ class EtcdWatch(Watch):
     def _cancelled(self, result: Mapping[str, Any]) -> None:
         if int(result.get("compact_revision", 0)):
             self._fail(
-                f"changes from revision {self._next} on were asked for, but etcd has compacted "
-                f"up to {result['compact_revision']}"
+                f"cannot watch from revision {self._next}: etcd has compacted up to "
+                f"{result['compact_revision']}"
             )
         else:
             self._refused(result.get("cancel_reason", "no reason was given"))
@@ -201,7 +201,7 @@ class EtcdWatch(Watch):
             self._refused_s = min(max(_REFUSED_S, 2 * self._refused_s), _REFUSED_MAX_S)
             if why != self._refusal:
                 self._refusal = why
-                log.warning("etcd refuses to tell what changes, and is asked again: %s", why)
+                log.warning("etcd rejected the watch, will retry: %s", why)
         self._pause(self._refused_s)
 
     def _fail(self, why: str) -> None:

@@ -84,7 +84,9 @@ class GroupRecords:
         creating = Transaction((absent(_key(name)),), (_put(group),))
         if not self._store.commit(creating, timeout_s=timeout_s).succeeded:
             raise ProgrammingError(
-                f'there is a group "{name}" already', sqlstate="42710", hint="SHOW GROUPS lists them."
+                f'replication group "{name}" already exists',
+                sqlstate="42710",
+                hint="SHOW GROUPS lists the groups.",
             )
         return group
 
@@ -186,7 +188,9 @@ def node_of_member(name: str) -> str:
 
 def no_such_group(name: str) -> ProgrammingError:
     """The error for a name that no group has."""
-    return ProgrammingError(f'there is no group "{name}"', sqlstate="42704", hint="SHOW GROUPS lists them.")
+    return ProgrammingError(
+        f'replication group "{name}" does not exist', sqlstate="42704", hint="SHOW GROUPS lists the groups."
+    )
 
 
 def _key(name: str) -> bytes:

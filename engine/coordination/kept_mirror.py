@@ -62,7 +62,7 @@ class KeptMirror(Generic[_Value]):
             except Error:  # Whoever needs the store now is told why it cannot be used.
                 self._closing.wait(_PAUSE_S)
             except Exception:  # Such as for a value of a newer version: the next one may be better.
-                log.exception("a change in the coordination store could not be followed")
+                log.exception("could not process a change in the coordination store")
                 is_owed = False
         if self._mirror is not None:
             self._mirror.close()

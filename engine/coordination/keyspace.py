@@ -110,8 +110,8 @@ class KeySpace:
         """What happened to keys that begin with `prefix`, at `from_revision` and later. Raises CompactedError."""
         if from_revision <= self.compacted:
             raise CompactedError(
-                f"changes from revision {from_revision} on were asked for, "
-                f"but those up to {self.compacted} are forgotten",
+                f"cannot watch from revision {from_revision}: revisions up to {self.compacted} have been "
+                "compacted",
                 hint="List the keys, then watch from the revision after that.",
             )
         found = []
@@ -161,7 +161,7 @@ class KeySpace:
         except (ValueError, TypeError, KeyError) as error:
             raise InternalError(
                 f"a snapshot of the coordination store cannot be read: {error}",
-                hint="Another version of duckraft wrote it: use that one or a newer one.",
+                hint="It was written by another version of duckraft. Use that version or a later one.",
             ) from error
         return space
 

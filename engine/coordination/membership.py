@@ -191,11 +191,13 @@ def _member(entry: KeyValue) -> Member:
 
 def _another_node(name: str) -> OperationalError:
     return OperationalError(
-        f'the name "{name}" does not belong to this node, or not any longer',
+        f'node name "{name}" does not belong to this node, or no longer does',
         sqlstate="42710",
-        hint="Start it under another name with a data directory of its own, or have the old member removed.",
+        hint="Start the node with another name and its own data directory, or remove the old member.",
     )
 
 
 def _no_such_member(name: str) -> ProgrammingError:
-    return ProgrammingError(f'there is no member "{name}"', sqlstate="42704", hint="SHOW MEMBERS lists them.")
+    return ProgrammingError(
+        f'member "{name}" does not exist', sqlstate="42704", hint="SHOW MEMBERS lists the members."
+    )

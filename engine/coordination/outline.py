@@ -53,11 +53,11 @@ class Outline:
                 raise ValueError(f"it has format {told['format']}, and this version reads {FORMAT}")
             groups = tuple(GroupOutline(**one) for one in told["groups"])
             if not all(group.id.isalnum() for group in groups):
-                raise ValueError("the id of a group is no name of a folder")
+                raise ValueError("group ID is not a valid directory name")
             return cls({str(name): str(value) for name, value in told["settings"].items()}, groups)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise LogDamagedError(
-                f'the outline of a cluster in "{what}" cannot be read: {error}',
+                f'could not read the cluster description in "{what}": {error}',
                 hint="Use the version of duckraft that wrote it, or a later one.",
             ) from None
 

@@ -30,9 +30,9 @@ def claim(store: Store, founder: str, *, timeout_s: float = TIMEOUT_S) -> str:
     known = json.loads(outcome.responses[0].entries[0].value)
     if known["founder"] != founder:
         raise ProgrammingError(
-            "these keys of the coordination store belong to a cluster already",
+            "these coordination store keys already belong to a cluster",
             sqlstate="22023",
-            hint="Have the node --join that one, or give the new cluster an --etcd-prefix of its own.",
+            hint="Use --join to join that cluster, or give the new cluster its own --etcd-prefix.",
         )
     return str(known["cluster"])
 

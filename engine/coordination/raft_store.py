@@ -115,7 +115,7 @@ class RaftStore(CommandStore):
             # So many have opened sessions since this one was used that it is forgotten, and what became of the command
             # with it. The next command opens another.
             self._session.forget(session)
-            raise _no_answer("the session is over", outcome_known=False)
+            raise _no_answer("the session has expired", outcome_known=False)
         return told(result, kind)
 
     def _open_session(self, deadline: float) -> int:
@@ -131,7 +131,7 @@ class RaftStore(CommandStore):
     def _retry(self, ask: Callable[[float], Future[_Answer]], deadline: float) -> _Answer:
         """What the node answers, at last. Raises StoreUnavailableError; its outcome is known if all attempts' are."""
         outcome_known = True
-        reason = "no time was given"
+        reason = "timed out before the first attempt"
         while (remaining_s := deadline - time.monotonic()) > 0:
             if self._closing.is_set():
                 raise InterfaceError("the coordination store is closed")
@@ -214,11 +214,11 @@ class _Session:
 
 def _no_answer(reason: str, *, outcome_known: bool) -> StoreUnavailableError:
     return StoreUnavailableError(
-        "the coordination store has no leader that can be reached, or no quorum"
+        "the coordination store has no reachable leader, or no quorum"
         if outcome_known
-        else "the coordination store gave no answer to a change: whether it was made is not known",
+        else "the coordination store did not respond to a write; its outcome is unknown",
         detail=reason,
-        hint="SHOW MEMBERS tells which nodes are there; most of them must be.",
+        hint="A majority of nodes must be reachable. See SHOW MEMBERS.",
         sqlstate=None if outcome_known else "40003",
         retryable=outcome_known,
         outcome_known=outcome_known,

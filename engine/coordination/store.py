@@ -269,13 +269,13 @@ def prefix_end(prefix: bytes) -> bytes | None:
 def check_key(key: bytes) -> None:
     """Raise ProgrammingError (54000) unless `key` can be one."""
     if not 0 < len(key) <= KEY_BYTES_MAX:
-        raise _beyond(f"a key of {len(key)} bytes; it has 1 to {KEY_BYTES_MAX}")
+        raise _beyond(f"a key of {len(key)} bytes (allowed: 1 to {KEY_BYTES_MAX})")
 
 
 def check_ttl(ttl_s: float) -> None:
     """Raise ProgrammingError (54000) unless a lease can live for so long."""
     if not 0 < ttl_s <= TTL_MAX_S:
-        raise _beyond(f"a time to live of {ttl_s} s; it is more than 0 and at most {TTL_MAX_S:.0f} s")
+        raise _beyond(f"a TTL of {ttl_s} s (allowed: more than 0, up to {TTL_MAX_S:.0f} s)")
 
 
 def check_transaction(transaction: Transaction) -> None:
@@ -292,14 +292,14 @@ def check_transaction(transaction: Transaction) -> None:
     if max(len(transaction.compare), len(transaction.then), len(transaction.otherwise)) > OPERATIONS_MAX:
         raise _beyond(f"a transaction with more than {OPERATIONS_MAX} comparisons or operations")
     if size > TRANSACTION_BYTES_MAX:
-        raise _beyond(f"a transaction of {size} bytes; it has at most {TRANSACTION_BYTES_MAX}")
+        raise _beyond(f"a transaction of {size} bytes (maximum: {TRANSACTION_BYTES_MAX})")
 
 
 def lease_is_over(lease: int) -> LeaseExpiredError:
     """The error for what needs a lease that does not live."""
     return LeaseExpiredError(
-        f"lease {lease} of the coordination store is over",
-        hint="Its owner did not keep it alive in time. What it held may be another's by now.",
+        f"coordination store lease {lease} has expired",
+        hint="Its owner did not renew it in time. What it protected may now have another owner.",
     )
 
 
@@ -320,4 +320,4 @@ def _check_branch(operations: Sequence[Operation]) -> None:
 
 
 def _beyond(what: str) -> ProgrammingError:
-    return ProgrammingError(f"the coordination store does not take {what}", sqlstate="54000")
+    return ProgrammingError(f"the coordination store does not accept {what}", sqlstate="54000")

@@ -36,7 +36,7 @@ EMBEDDED = "embedded"
 
 _ASK_S = 1.0
 """How long other nodes may take to tell how many sessions a role has."""
-LOST = "terminating connection: its user was dropped or renamed, or may log in no more"
+LOST = "terminating connection because its user was dropped or renamed, or can no longer log in"
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,9 +129,9 @@ class AccessControl:
         role = self.role_of(client)
         if role is None:
             raise OperationalError(
-                "the session's user cannot log in any more",
+                "session user is no longer permitted to log in",
                 sqlstate="28000",
-                hint="Connect again, as a user that can.",
+                hint="Reconnect as a user that can log in.",
             )
         return role
 
@@ -185,7 +185,7 @@ class AccessControl:
             raise ProgrammingError(
                 f'database "{name}" does not exist',
                 sqlstate="3D000",
-                hint=f"There is {', '.join(sorted(known))}.",
+                hint=f"Available databases: {', '.join(sorted(known))}.",
             )
 
     def may_everything(self, client: Client) -> bool:
@@ -274,5 +274,5 @@ def _too_many(role: Role) -> OperationalError:
     return OperationalError(
         f'too many connections for role "{role.name}"',
         sqlstate="53300",
-        hint=f"ALTER USER {role.name} CONNECTION LIMIT … allows more than {role.connection_limit}.",
+        hint=f"The limit is {role.connection_limit}. Raise it with ALTER USER {role.name} CONNECTION LIMIT.",
     )

@@ -50,7 +50,7 @@ class ArchiveSetting:
             raise ProgrammingError(
                 f'invalid value for "{self.name}": "{text}"',
                 sqlstate="22023",
-                hint="It is between a second and 100 years, and has a unit: '12h', '30 days'.",
+                hint="Use a duration from 1 second to 100 years, with a unit: '12h', '30 days'.",
             )
         return span_s
 
@@ -58,13 +58,13 @@ class ArchiveSetting:
 OF_ARCHIVE = {
     setting.name: setting
     for setting in (
-        ArchiveSetting("archive", "location", "a directory, `s3://…`", "Where the archive is kept"),
+        ArchiveSetting("archive", "location", "a directory, `s3://…`", "Archive location"),
+        ArchiveSetting("archive_key_file", "key_file", "a file", "Key file that encrypts the archive"),
         ArchiveSetting(
-            "archive_key_file", "key_file", "a file", "With whose content the archive is encrypted"
+            "archive_retention", "retention_s", "a duration", "Retention period for point-in-time recovery"
         ),
-        ArchiveSetting("archive_retention", "retention_s", "a time", "How far back the archive can restore"),
         ArchiveSetting(
-            "archive_backup_interval", "backup_interval_s", "a time", "How often a base backup is made"
+            "archive_backup_interval", "backup_interval_s", "a duration", "Interval between base backups"
         ),
     )
 }

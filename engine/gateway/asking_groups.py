@@ -32,9 +32,9 @@ class _Question:
 
     def __init__(self, groups: Groups, group: str, sql: str, timeout_s: float) -> None:
         self.answer: Sequence[Row] | Error = OperationalError(
-            f'the group "{group}" has not answered in {timeout_s:g} s',
+            f'the group "{group}" did not respond within {timeout_s:g} s',
             sqlstate="57P03",
-            hint="SHOW GROUPS tells who is there.",
+            hint="SHOW GROUPS lists the reachable nodes.",
             retryable=True,
         )
         self._groups = groups

@@ -55,9 +55,9 @@ class ChecksumRuns:
             return self._result(run).result(timeout_s)
         except TimeoutError:
             raise OperationalError(
-                f"the checksums were not worked out within {timeout_s:g} s",
+                f"checksums were not computed within {timeout_s:g} s",
                 sqlstate="57P03",
-                hint="The replica may be far behind, as SHOW REPLICAS tells, or the database needs more time.",
+                hint="The replica may be lagging (see SHOW REPLICAS), or the database may need more time.",
                 retryable=True,
             ) from None
 

@@ -27,7 +27,7 @@ _STEMS = ("read_", "parquet_", "glob", "sniff_", "json_execute_")
 _NAMES = tuple(regex(rf"{name}\b") for name in sorted(_CLOSED))
 """One by one: a search that begins with a plain text takes no time, and a large INSERT may have `global` in it."""
 _PLACES = frozenset({"MAIN", "SYSTEM"})
-_REFUSAL = "is no table of this database, and files need the right READ FILES"
+_REFUSAL = "is not a table in this database, and reading files requires the READ FILES privilege"
 
 
 def make(instance: duck.Connection) -> None:

@@ -254,7 +254,7 @@ class Gateway:
     def backups(self) -> Backups:
         """What works with the archive."""
         if self.open_backups is None:
-            raise InternalError("a database without sessions is asked for its archive")
+            raise InternalError("archive requested from a database without sessions")
         return self.open_backups()
 
     def close_alerts(self) -> None:

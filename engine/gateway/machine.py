@@ -36,4 +36,4 @@ def _disk(path: Path) -> list[Ailment]:
 
 def _memory() -> list[Ailment]:
     free = free_share()
-    return [(30, "there is hardly any memory left")] if free is not None and free < _MEMORY_LOW else []
+    return [(30, "available memory is low")] if free is not None and free < _MEMORY_LOW else []

@@ -216,7 +216,9 @@ class MergedLogs:
             write_durably(self._file(time_us), data, 0o600)
             sync_directory(self._folder)
         except OSError as error:
-            raise file_error(error, f'cannot keep the catalog for the archive in "{self._folder}"') from None
+            raise file_error(
+                error, f'could not save the catalog for the archive in "{self._folder}"'
+            ) from None
 
     def _load_catalogs(self) -> None:
         try:

@@ -24,13 +24,13 @@ def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) ->
     if not or_replace and known is not None:
         taken = ("Table", "DROP it first, or use CREATE OR REPLACE TABLE or CREATE TABLE IF NOT EXISTS.")
     elif any(view.key == ("VIEW", schema.lower(), name.lower()) for view in gateway.catalog.definitions):
-        taken = ("View", "DROP VIEW it first.")
+        taken = ("View", "Use DROP VIEW first.")
     if taken is not None:
         raise ProgrammingError(
             f'{taken[0]} with name "{name}" already exists!', sqlstate="42P07", hint=taken[1]
         )
     if REPLACEMENT in name:
-        raise ProgrammingError("a table's name cannot have this control character", sqlstate="42602")
+        raise ProgrammingError("table name cannot contain this control character", sqlstate="42602")
     if not gateway.has_schema(schema):
         raise ProgrammingError(
             f'Schema with name "{schema}" does not exist!',

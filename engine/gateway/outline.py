@@ -127,7 +127,9 @@ def loading(statement: str) -> CopyParts:
     """What stands in a statement of a `load.sql`. Raises DataError."""
     parts = parse_copy(statement)
     if parts is None:
-        raise DataError(f"load.sql has a statement that is no COPY … FROM: {statement}", sqlstate="22000")
+        raise DataError(
+            f"load.sql contains a statement other than COPY … FROM: {statement}", sqlstate="22000"
+        )
     return parts
 
 
@@ -144,7 +146,7 @@ def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column
 
 def left_out(view: Definition) -> str:
     """What a script says in place of a missing view: who loads it could not make that either."""
-    return f"/* names what is not there: {view.sql.replace('*/', '* /')} */"
+    return f"/* references a missing object: {view.sql.replace('*/', '* /')} */"
 
 
 @contextmanager
@@ -315,8 +317,8 @@ def _check_has_no_states(gateway: Gateway, table: Table) -> None:
         described = duck.rows(connection, f"DESCRIBE {shard_table(table, 0)}")
     if has_states([Column(*row[:2]) for row in described]):
         raise NotSupportedError(
-            f'"{table.name}" holds states of aggregates, whose types DuckDB cannot write',
-            hint="Put finalize(…) of them into another table, and drop this one.",
+            f'"{table.name}" contains aggregate states, whose types DuckDB cannot write',
+            hint="Copy the values to another table with finalize(…), then drop this table.",
         )
 
 

@@ -64,7 +64,7 @@ def _one_of(name: str, values: Iterable[str]) -> Callable[[str], str]:
             raise ProgrammingError(
                 f'invalid value for "{name}": "{value}"',
                 sqlstate="22023",
-                hint=f"It is one of {', '.join(known)}.",
+                hint=f"Valid values: {', '.join(known)}.",
             )
         return folded
 
@@ -83,7 +83,7 @@ def _isolation(value: str) -> str:
         raise ProgrammingError(
             f'invalid value for "default_transaction_isolation": "{value}"',
             sqlstate="22023",
-            hint=f"It is one of {', '.join(Isolation)}.",
+            hint=f"Valid values: {', '.join(Isolation)}.",
         )
     return level.value
 
@@ -100,7 +100,7 @@ def _switch(name: str) -> Callable[[str], str]:
         raise ProgrammingError(
             f'parameter "{name}" requires a Boolean value: "{value}"',
             sqlstate="22023",
-            hint="It is on or off.",
+            hint="Use on or off.",
         )
 
     return checked
@@ -116,7 +116,8 @@ def size_bytes(value: str) -> int:
         raise ProgrammingError(
             f'invalid value for "result_cache_size": "{value}"',
             sqlstate="22023",
-            hint="It is a whole number with KB, MB, GB, TB, or KiB and so on, such as '256MB'; 0 for no cache.",
+            hint="Use an integer with a unit (KB, MB, GB, TB, KiB and so on), such as '256MB', or 0 to disable "
+            "the cache.",
         )
     if found[1] is None:
         return 0
@@ -133,7 +134,7 @@ def _catalog_version(value: str) -> str:
         raise ProgrammingError(
             f'invalid value for "duckraft_catalog_version": "{value}"',
             sqlstate="22023",
-            hint="It is a number, or any.",
+            hint="Use a number, or any.",
         )
     return value.lower()
 
@@ -143,7 +144,7 @@ def _switches(value: str) -> str:
         raise ProgrammingError(
             f'invalid value for "duckraft_switches": "{value}"',
             sqlstate="22023",
-            hint="It is two numbers such as 3-7, or any.",
+            hint="Use a range such as 3-7, or any.",
         )
     return value.lower()
 
@@ -153,92 +154,92 @@ def _threshold(value: str) -> str:
 
 
 _ALL = (
-    _duration("statement_timeout", "0", "How long a statement may run", "any time"),
-    _duration("lock_timeout", "0", "How long a statement may wait for each lock", "any time"),
-    _duration("transaction_timeout", "0", "How long a transaction may take", "any time"),
+    _duration("statement_timeout", "0", "Maximum duration of a statement", "no limit"),
+    _duration("lock_timeout", "0", "Maximum wait for each lock", "no limit"),
+    _duration("transaction_timeout", "0", "Maximum duration of a transaction", "no limit"),
     _duration(
         "idle_in_transaction_session_timeout",
         "0",
-        "How long a transaction may wait for its next statement",
-        "any time",
+        "Maximum idle time within a transaction",
+        "no limit",
     ),
     OwnSetting(
         "default_transaction_isolation",
         Isolation.READ_COMMITTED.value,
         ", ".join(Isolation),
-        "The isolation level of new transactions",
+        "Isolation level of new transactions",
         _isolation,
     ),
     OwnSetting(
         "default_transaction_read_only",
         "off",
         "on, off",
-        "Whether new transactions may only read",
+        "Whether new transactions are read-only",
         _switch("default_transaction_read_only"),
     ),
     OwnSetting(
         "default_table_strategy",
         "hash",
         "hash, reference",
-        "How a CREATE TABLE without a clause places rows: by hash of the primary key, or as a reference table",
+        "Sharding of a CREATE TABLE without a clause: primary key hash or reference table",
         _one_of("default_table_strategy", ("hash", "reference")),
     ),
     OwnSetting(
         "dialect",
         Dialect.DUCKDB.value,
         ", ".join(Dialect),
-        "Whose SQL counts where a text means different things",
+        "SQL dialect that applies where the two differ",
         _one_of("dialect", Dialect),
     ),
     OwnSetting(
         "consistency",
         Consistency.STRONG.value,
         ", ".join(Consistency),
-        "What a read on a node of a cluster must include",
+        "Consistency level of reads in a cluster",
         _one_of("consistency", Consistency),
     ),
     OwnSetting(
         "duckraft_catalog_version",
         "any",
         "any, a number",
-        "At another version of the catalog, statements about rows are refused; nodes set it in groups",
+        "Internal: catalog version that queries and DML require in a group",
         _catalog_version,
     ),
     OwnSetting(
         "duckraft_switches",
         "any",
         "any, first-last",
-        "The same for the number of the last switch of a layout; nodes set it at the replicas of groups",
+        "Internal: range that a group replica's last layout switch must be in",
         _switches,
     ),
     OwnSetting(
         REVOCABLE_READS,
         "off",
         "on, off",
-        "Whether reads give way to writers and DDL after 10 s, as those of read-only users do; nodes set it in groups",
+        "Internal: whether reads in a group yield to writes and DDL after 10 s, as for read-only users",
         _switch(REVOCABLE_READS),
     ),
-    _duration("max_staleness", "5s", "The oldest change that a read with bounded consistency may lack"),
+    _duration("max_staleness", "5s", "Maximum staleness of reads with bounded consistency"),
     _duration("failover_timeout", "10s", "How long a statement waits for a new primary"),
     OwnSetting(
         "duckraft_binding",
         "auto",
         ", ".join(_BINDINGS),
-        "Who reads the shards for a query",
+        "How queries read the shards",
         _one_of("duckraft_binding", _BINDINGS),
     ),
     OwnSetting(
         "result_cache",
         "on",
         "on, off",
-        "Whether this session uses the result cache, once that has a size",
+        "Whether this session uses the result cache, if it has a size",
         _switch("result_cache"),
     ),
     OwnSetting(
         "result_cache_size",
         "0",
         "a size such as 256MB; 0 for no cache",
-        "How much memory the answers of queries may take",
+        "Memory limit of the result cache",
         _size,
         is_global=True,
     ),
@@ -246,7 +247,7 @@ _ALL = (
         "slow_query_threshold",
         "1s",
         "a duration; 0 for all, off for none",
-        "From which duration on a statement is in the slow-query log",
+        "Minimum duration for the slow-query log",
         _threshold,
         is_global=True,
     ),
@@ -254,7 +255,7 @@ _ALL = (
         "slow_query_values",
         "shown",
         "shown, masked",
-        "Whether the slow-query log has the values in statements",
+        "Whether the slow-query log shows values",
         _one_of("slow_query_values", ("shown", "masked")),
         is_global=True,
     ),

@@ -96,8 +96,8 @@ class ShardFiles:
         if create and log.last_sequence:
             log.close()
             raise CatalogFileError(
-                f'the catalog file is older than the log in "{path}", whose shard it does not have',
-                hint="A part of the directory was put back from an older copy. Restore all of it from one backup.",
+                f'catalog file is older than the WAL in "{path}" and does not list its shard',
+                hint="Part of the directory comes from an older copy. Restore the whole directory from one backup.",
             )
         self.on_log(number, log)
         return log
@@ -115,7 +115,7 @@ class ShardFiles:
                 raise
             self._discard(logs)
             if isinstance(error, OSError):
-                raise file_error(error, "cannot make the shard files durable") from None
+                raise file_error(error, "could not fsync the shard files") from None
             raise
         self._admit(logs)
 

@@ -34,7 +34,7 @@ def upgrade(
     try:
         sync_directory(directory.path / SHARDS_NAME)
     except OSError as error:
-        raise file_error(error, "cannot make the shard files durable") from None
+        raise file_error(error, "could not fsync the shard files") from None
     store.save(catalog)
 
 
@@ -44,6 +44,6 @@ def _make_log(directory: DataDirectory, catalog: Catalog, number: int) -> None:
     with ShardLog.open(path, database_id=catalog.database_id, shard=number) as log:
         if log.last_sequence:
             raise CatalogFileError(
-                f'the catalog file "{directory.path / "catalog.json"}" is older than the log in "{path}"',
-                hint="Files of different times were mixed. Restore the directory from one backup.",
+                f'''catalog file "{directory.path / "catalog.json"}" is older than the WAL in "{path}"''',
+                hint="The files are from different points in time. Restore the directory from one backup.",
             )

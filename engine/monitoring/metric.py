@@ -63,7 +63,7 @@ def families(metrics: Sequence[Metric[S]], measured: S) -> list[Family]:
         try:
             readings = list(metric.read(measured))
         except Exception:  # A table that is dropped, a file of /proc that is not to be read: the others are.
-            log.debug("%s cannot be read", metric.name, exc_info=True)
+            log.debug("could not read %s", metric.name, exc_info=True)
             readings = []
         found.append(_family(metric, readings))
     return found

@@ -168,7 +168,7 @@ class SlowQueries:
             except OSError as error:
                 self.lost += 1
                 if not is_told:
-                    log.warning("%s cannot be written: %s", FILE, error.strerror)
+                    log.warning("could not write %s: %s", FILE, error.strerror)
                 is_told = True
 
 

@@ -237,7 +237,7 @@ SETTINGS = dict(SETTING_VALUES)
 _SETTING_ROWS = ", ".join(f"('{name}', '{value}')" for name, value in SETTING_VALUES)
 
 EXTENSIONS = {
-    "plpgsql": "the statements, IF and EXCEPTION of a DO",
+    "plpgsql": "statements, IF and EXCEPTION in DO blocks",
     "pgcrypto": "gen_random_uuid()",
     "uuid-ossp": "uuid_generate_v4()",
     "json": "the JSON functions of DuckDB",

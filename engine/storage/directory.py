@@ -132,7 +132,7 @@ class DataDirectory:
                 continue
             raise MissingShardFileError(
                 f'shard file "{path}" {problem}',
-                hint="Put the file back from a backup of this directory, together with the rest of it.",
+                hint="Restore the whole directory, including this file, from a backup.",
             )
 
     def close(self) -> None:
@@ -209,14 +209,14 @@ def file_error(error: OSError, what: str) -> OperationalError:
     elif error.errno == errno.EROFS:
         sqlstate, hint = (
             "42501",
-            "A database needs a directory that it can write to, even if it is only read.",
+            "The database directory must be writable, even for read-only use.",
         )
     elif error.errno in _DISK_FULL:
         sqlstate, hint = "53100", "Free some space on this disk and try again."
     elif isinstance(error, FileNotFoundError):
-        sqlstate, hint = "58P01", "Check the path; the directory above it must exist."
+        sqlstate, hint = "58P01", "Check the path. The parent directory must exist."
     else:
-        sqlstate, hint = "58030", "Check the disk and the system's log."
+        sqlstate, hint = "58030", "Check the disk and the system log."
     return OperationalError(f"{what}: {reason}", sqlstate=sqlstate, hint=hint)
 
 
@@ -226,13 +226,13 @@ def _check_is_ours(path: Path, create: bool) -> None:
         raise OperationalError(
             f'"{path}" is a file, not the directory of a duckraft database',
             sqlstate="58P01",
-            hint="Give the path of a directory; a new one is made. Then this copies what a DuckDB file has:"
-            f" ATTACH {quote_string(str(path))} AS old; COPY FROM DATABASE old TO memory;",
+            hint="Specify a directory, which is created if needed. To import a DuckDB file, then run: ATTACH "
+            f"{quote_string(str(path))} AS old; COPY FROM DATABASE old TO memory;",
         )
     names = {entry.name for entry in path.iterdir()} if path.exists() else set[str]()
     if create and JOURNAL_NAME in names:  # Nodes make theirs otherwise.
         raise OperationalError(
-            f'"{path}" belongs to a node of a cluster, which keeps its log elsewhere',
+            f'"{path}" belongs to a cluster node, which stores its log elsewhere',
             sqlstate="58P01",
             hint="Start the node (`duckraft cluster up`, `duckraft start`) and connect to it.",
         )
@@ -241,9 +241,9 @@ def _check_is_ours(path: Path, create: bool) -> None:
     if names:
         some = ", ".join(sorted(names)[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
         raise OperationalError(
-            f'"{path}" is not a duckraft database: it holds {some}',
+            f'"{path}" is not a duckraft database: it contains {some}',
             sqlstate="58P01",
-            hint="Give the path of a new or empty directory, or of a duckraft database.",
+            hint="Specify a new or empty directory, or an existing duckraft database.",
         )
     if not create:
         raise _no_database(path)
@@ -261,8 +261,9 @@ def _check_is_whole(path: Path, create: bool) -> None:
     left = sorted(entry.relative_to(path) for part in parts if part.exists() for entry in part.iterdir())
     if left:
         raise CatalogFileError(
-            f'"{path / CATALOG_NAME}" is missing, but there are files of shards beside it, such as "{left[-1]}"',
-            hint="Put the catalog back from a backup of this directory. No new database is made over existing data.",
+            f'"{path / CATALOG_NAME}" is missing, but the directory contains shard files such as "{left[-1]}"',
+            hint="Restore the catalog from a backup of this directory. A new database is never created over "
+            "existing data.",
         )
     if not create:
         raise _no_database(path)
@@ -308,6 +309,6 @@ def _in_use(path: Path, file: Path) -> DirectoryInUseError:
     return DirectoryInUseError(
         f'the database at "{path}" is in use by process {pid} on {holder.get("host", "an unknown host")}, '
         f"since {holder.get('since', 'an unknown time')}",
-        hint="A database directory belongs to one process at a time. Close the other program, or, if it is a server,"
-        " connect to it: duckraft duckraft://127.0.0.1:5433, unless it listens elsewhere.",
+        hint="Only one process can open a database directory. Close the other program or, if it is a server, "
+        "connect to it (by default: duckraft duckraft://127.0.0.1:5433).",
     )

@@ -85,7 +85,8 @@ def check_version(version: str = VERSION) -> None:
         return
     needed = f">={'.'.join(map(str, first))},<{'.'.join(map(str, beyond))}"
     raise errors.OperationalError(
-        f"DuckDB {version} is installed, and this duckraft needs {needed}: its files and logs rely on what that does",
+        f"DuckDB {version} is installed, but duckraft requires {needed}: its data files and WAL depend on "
+        "that version's behavior",
         sqlstate="0A000",
         hint=f"python -m pip install 'duckdb{needed}'",
     )
@@ -387,8 +388,8 @@ def _for_exact_arrow(relation: Relation) -> Relation:
     for number, (name, kind) in enumerate(zip(relation.columns, kinds, strict=True), 1):
         if _has_such_state(kind) and kind.id not in _EXTENSIONS:
             raise errors.NotSupportedError(
-                f'Arrow does not take the states of aggregates inside of "{name}"',
-                hint="Give each state a column of its own.",
+                f'cannot convert the aggregate states nested in "{name}" to Arrow',
+                hint="Select each state as a separate column.",
             )
         value = f"CAST(#{number} AS {kind.id})" if _has_such_state(kind) else f"#{number}"
         if long_intervals.has_intervals(kind):
@@ -568,7 +569,9 @@ def _translated(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.
                 break
     hint = "Free some space on this disk and try again." if sqlstate == "53100" else None
     if _INVALIDATED in message:
-        hint = "Check the disk and the space on it, then open the database again: what was committed is in the logs."
+        hint = (
+            "Check the disk and its free space, then reopen the database. Committed data is safe in the WAL."
+        )
     return kind(message, sqlstate=sqlstate, hint=hint, position=position, retryable=sqlstate == "40001")
 
 

@@ -34,8 +34,8 @@ def warn_of_network(path: Path) -> None:
     kind = _kind_of(path)
     if kind in _OF_NETWORKS:
         log.warning(
-            'the data directory "%s" is on a network file system (%s): locks and syncs may not do'
-            " there what they promise, and committed data may be lost; use a disk of this machine",
+            'data directory "%s" is on a network file system (%s): file locks and fsync may be unreliable, '
+            "and committed data may be lost; use a local disk",
             path,
             kind,
         )

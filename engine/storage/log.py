@@ -170,9 +170,9 @@ class ShardLog:
             body_bytes += part.nbytes if isinstance(part, memoryview) else len(part)
         if body_bytes > BODY_BYTES_MAX:
             raise OperationalError(
-                f"{body_bytes} bytes are too many for one entry of the log",
+                f"log entry of {body_bytes} bytes is too large",
                 sqlstate="54000",
-                hint=f"Change fewer rows in one statement; the limit is {BODY_BYTES_MAX} bytes.",
+                hint=f"Modify fewer rows per statement. The limit is {BODY_BYTES_MAX} bytes.",
             )
         with self._lock:
             self._make_room(body_bytes)
@@ -209,9 +209,9 @@ class ShardLog:
         first, last = segments[0].first_sequence, segments[-1].last_sequence
         if not first - 1 <= after <= last:
             raise LogDamagedError(
-                f'the log in "{self._directory}" has the entries from {first} to {last}, '
-                f"but those after {after} are needed",
-                hint="The log and the shard's file do not belong together. Restore the directory from one backup.",
+                f'the log in "{self._directory}" contains entries {first} to {last}, but all entries after '
+                f"{after} are required",
+                hint="The log and the shard file do not match. Restore the directory from one backup.",
             )
         return self._read(segments, after + 1, last)
 
@@ -249,14 +249,14 @@ class ShardLog:
         try:
             found = os.statvfs(self._directory)
         except OSError as error:
-            raise file_error(error, f'cannot look at the disk of "{self._directory}"') from None
+            raise file_error(error, f'could not check the free disk space for "{self._directory}"') from None
         free_bytes, needed_bytes = found.f_bavail * found.f_frsize, self.size_bytes
         if free_bytes < needed_bytes:
             raise OperationalError(
-                f"there is not enough space for a checkpoint: {free_bytes} bytes are free on the disk of "
-                f'"{self._directory}", and it may take {needed_bytes}',
+                f'not enough space for a checkpoint: {free_bytes} bytes are free on the disk of "'
+                f'{self._directory}", but up to {needed_bytes} are needed',
                 sqlstate="53100",
-                hint="Free some space on this disk and try again. What was committed is in the log.",
+                hint="Free some space on this disk and try again. Committed data is safe in the log.",
             )
 
     def truncate(self, before: int) -> None:
@@ -321,8 +321,8 @@ class ShardLog:
         if (failure := self._failure) is not None:
             reason = (isinstance(failure, OSError) and failure.strerror) or type(failure).__name__
             raise LogFailedError(
-                f'the log in "{self._directory}" could not be made durable: {reason}',
-                hint="Check the disk, then open the database again: it keeps what is found to be on disk.",
+                f'could not fsync the log in "{self._directory}": {reason}',
+                hint="Check the disk, then reopen the database to recover what is on disk.",
                 outcome_known=outcome_known,
             )
 
@@ -391,7 +391,7 @@ class ShardLog:
                 self._failure = error
                 self._check_not_failed(outcome_known=True)
             if isinstance(error, OSError):
-                problem = f'cannot begin a new file of the log in "{self._directory}"'
+                problem = f'could not create a log segment in "{self._directory}"'
                 raise file_error(error, problem) from None
             raise
         os.close(self._descriptor)
@@ -447,6 +447,6 @@ def _check_is_there(directory: Path) -> None:
     if not any(directory.glob("*.log")):
         problem = "has no segments" if directory.exists() else "is missing"
         raise LogDamagedError(
-            f'the log in "{directory}" {problem}: what it had and its shard\'s file has not is lost',
-            hint="Restore the database's directory from one backup, with all its files. Nothing was changed.",
+            f'the log in "{directory}" {problem}: changes not yet written to the shard file are lost',
+            hint="Restore the whole database directory from one backup. Nothing was changed.",
         )

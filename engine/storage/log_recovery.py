@@ -54,11 +54,11 @@ def recover(
     torn_end, durable_by_tail = survey_tail(last)
     durable = max(durable, durable_by_tail)
     if last.last_sequence < durable:
-        problem = problem or "the file ends here"
+        problem = problem or "unexpected end of file"
         raise damaged(
             last.path,
             last.end,
-            f"{problem}, and entries up to {durable} were durable, so that no crash tore it",
+            f"{problem}; entries up to {durable} were durable, so this is not a torn write",
         )
     _make_durable(last, durable, sync)
     if left:
@@ -131,5 +131,5 @@ def _make_durable(segment: Segment, durable: int, sync: Callable[[int], None]) -
 def _incomplete(problem: str) -> LogDamagedError:
     return LogDamagedError(
         problem,
-        hint="Nothing was changed. Restore the database's directory from one backup, with all its files.",
+        hint="Nothing was changed. Restore the whole database directory from one backup.",
     )

@@ -137,7 +137,7 @@ def damaged(path: Path, offset: int, problem: str) -> LogDamagedError:
     """The error for damage in a segment, with its place."""
     return LogDamagedError(
         f'the log "{path}" is damaged at byte {offset}: {problem}',
-        hint="Nothing was changed. Restore the database's directory from a backup, and check the disk.",
+        hint="Nothing was changed. Restore the database directory from a backup, and check the disk.",
     )
 
 
@@ -159,7 +159,7 @@ def open_segment(path: Path, identity: Identity) -> Segment:
     with path.open("rb") as file:
         header = file.read(SEGMENT_HEADER_BYTES)
     if len(header) < SEGMENT_HEADER_BYTES or not header.startswith(_MAGIC):
-        raise damaged(path, 0, "it does not begin as a segment of a log")
+        raise damaged(path, 0, "invalid segment header")
     _, version = _MAGIC_AND_FORMAT.unpack_from(header)
     if version > FORMAT:
         raise LogDamagedError(
@@ -169,7 +169,7 @@ def open_segment(path: Path, identity: Identity) -> Segment:
     _, _, shard, first_sequence, database_id = _SEGMENT_HEADER.unpack_from(header)
     checked, checksum = header[: -_CHECKSUM.size], header[-_CHECKSUM.size :]
     if _CHECKSUM.pack(crc32(checked)) != checksum:
-        raise damaged(path, 0, "the checksum of the segment's header does not agree")
+        raise damaged(path, 0, "checksum mismatch in the segment header")
     if header != _pack_segment_header(identity, first_sequence):
         raise LogDamagedError(
             f'the log "{path}" belongs to shard {shard} of database '
@@ -180,7 +180,7 @@ def open_segment(path: Path, identity: Identity) -> Segment:
     if path != segment_path(path.parent, first_sequence):
         raise LogDamagedError(
             f'the log "{path}" was renamed: it begins with sequence {first_sequence}',
-            hint="Restore the database's directory from a backup.",
+            hint="Restore the database directory from a backup.",
         )
     return Segment(path, first_sequence, _seed(header), first_sequence - 1)
 
@@ -238,7 +238,7 @@ def scan(segment: Segment) -> tuple[int, str | None]:
             if header.sequence != segment.last_sequence + 1:
                 expected = segment.last_sequence + 1
                 raise damaged(
-                    segment.path, segment.end, f"entry {header.sequence} stands where {expected} belongs"
+                    segment.path, segment.end, f"expected entry {expected}, found entry {header.sequence}"
                 )
             durable = max(durable, header.durable)
             segment.add(header.total_bytes)
@@ -296,7 +296,7 @@ def read_entries(segment: Segment, first: int, last: int) -> Iterator[Entry]:
                 body = file.read(header.body_bytes)
                 if header.sequence != sequence or crc32(body) != header.body_checksum:
                     raise damaged(
-                        segment.path, offset, f"the body of entry {sequence} is not what was written"
+                        segment.path, offset, f"the body of entry {sequence} differs from what was written"
                     )
                 yield Entry(sequence, header.term, _kind(header), header.transaction.decode("ascii"), body)
             offset += header.total_bytes
@@ -315,7 +315,7 @@ def _read_header(file: BinaryIO, seed: int) -> EntryHeader:
         data += file.read(data[-1])
     header = unpack_entry_header(data, 0, seed)
     if header is None:
-        raise Unreadable("no valid header of an entry begins here")
+        raise Unreadable("invalid entry header")
     return header
 
 
@@ -324,11 +324,11 @@ def _check_body(file: BinaryIO, header: EntryHeader) -> None:
     while left:
         chunk = file.read(min(left, _READ_BYTES))
         if not chunk:
-            raise Unreadable(f"entry {header.sequence} is cut short")
+            raise Unreadable(f"entry {header.sequence} is truncated")
         checksum = crc32(chunk, checksum)
         left -= len(chunk)
     if checksum != header.body_checksum:
-        raise Unreadable(f"the checksum of the body of entry {header.sequence} does not agree")
+        raise Unreadable(f"checksum mismatch in the body of entry {header.sequence}")
 
 
 def _kind(header: EntryHeader) -> EntryKind:
@@ -336,7 +336,7 @@ def _kind(header: EntryHeader) -> EntryKind:
         return EntryKind(header.kind)
     except ValueError:
         raise LogDamagedError(
-            f"entry {header.sequence} of the log is of kind {header.kind}, which this duckraft does not know",
+            f"log entry {header.sequence} has unrecognized kind {header.kind}",
             hint="Upgrade duckraft to the version that wrote this database, or a later one.",
         ) from None
 

@@ -15,8 +15,8 @@ _MOST_US = (2**63 - 1) // 1000
 _PARTS_US = {"hour": 3_600_000_000, "minute": 60_000_000, "microsecond": 1}
 """DuckDB's microseconds have the seconds in them."""
 _TOO_LONG = quote_string(
-    "an INTERVAL with more than 2562047 hours (292 years) in its time cannot go to a shard, a log or a node;"
-    " write most of it as days or months"
+    "an INTERVAL whose time part exceeds 2562047 hours (292 years) cannot be sent to a shard, the WAL or "
+    "another node; express most of it in days or months"
 )
 
 

@@ -73,7 +73,7 @@ def decode(data: bytes) -> list[Operation]:
         version, count = _HEAD.unpack_from(data)
         if version != VERSION:
             raise LogDamagedError(
-                f"operations of version {version} are in the log; this program reads version {VERSION}",
+                f"the log contains operations of version {version}; this duckraft reads version {VERSION}",
                 hint="Open the database with the version of duckraft that wrote it, or a later one.",
             )
         operations: list[Operation] = []

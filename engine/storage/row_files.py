@@ -53,7 +53,7 @@ class RowFiles:
             try:
                 yield from pa.ipc.open_stream(file)
             except OSError as error:
-                raise file_error(error, "cannot read rows that were kept") from None
+                raise file_error(error, "could not read buffered rows") from None
 
     def _open(self, name: str) -> pa.NativeFile:
         if not _NAME.fullmatch(name):
@@ -63,7 +63,7 @@ class RowFiles:
         except FileNotFoundError:
             raise closed() from None
         except OSError as error:
-            raise file_error(error, "cannot read rows that were kept") from None
+            raise file_error(error, "could not read buffered rows") from None
 
 
 class _Writer:
@@ -76,13 +76,13 @@ class _Writer:
         except FileNotFoundError:
             raise closed() from None
         except OSError as error:
-            raise file_error(error, "cannot keep rows") from None
+            raise file_error(error, "could not buffer rows") from None
 
     def write(self, batch: pa.RecordBatch) -> None:
         try:
             self._stream.write_batch(batch)
         except OSError as error:
-            raise file_error(error, "cannot keep rows") from None
+            raise file_error(error, "could not buffer rows") from None
 
     def __enter__(self) -> _Writer:
         return self
@@ -93,13 +93,13 @@ class _Writer:
                 self._stream.close()
         except OSError as error:
             if kind is None:
-                raise file_error(error, "cannot keep rows") from None
+                raise file_error(error, "could not buffer rows") from None
 
 
 def closed() -> OperationalError:
     """That partitions, or a sink, are asked for which are not there."""
     return OperationalError(
-        "there are no such partitions, and no such sink, for this user here",
+        "the requested partitions or sink do not exist for this user on this node",
         sqlstate="55000",
-        hint="They end when they are closed, and with the connection that has made them. Begin anew.",
+        hint="They are dropped when they are closed or the connection that created them ends. Start over.",
     )

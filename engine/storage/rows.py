@@ -180,9 +180,9 @@ def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[
         if error.sqlstate not in ("42704", "42P01"):
             raise
         raise NotSupportedError(
-            "rows with states of aggregates, or with a TUPLE and a UNION in one value, cannot be changed this way"
-            " in a transaction that has written before, or keeps its snapshot",
-            hint="Change them outside of it, or as its first change at the isolation level READ COMMITTED.",
+            "rows with aggregate states, or with a TUPLE and a UNION in one value, cannot be modified this "
+            "way in a transaction that has already written or holds a snapshot",
+            hint="Modify them outside the transaction, or as the first write of a READ COMMITTED transaction.",
         ) from None
     try:
         count: int = duck.rows(connection, f"SELECT count(*) FROM {numbered}")[0][0]

@@ -38,7 +38,7 @@ class Scratch:
             directory.scratch_path.mkdir(mode=0o700, exist_ok=True)
             return cls(directory.scratch_path, None)
         except OSError as error:
-            raise file_error(error, "cannot make the directory for temporary files") from None
+            raise file_error(error, "could not create the directory for temporary files") from None
 
     @classmethod
     def _in_system(cls) -> Scratch:

@@ -142,8 +142,8 @@ def attach(connection: duck.Connection, number: int, path: Path, database_id: st
         _remove(wal)
     elif wal.exists():
         raise CatalogFileError(
-            f'another program has written to the shard file "{path}": there is "{wal}"',
-            hint="Changes that were made past duckraft are in no log. Restore the directory from a backup.",
+            f'another program has written to the shard file "{path}": found "{wal}"',
+            hint="Changes made outside duckraft are not in its WAL. Restore the directory from a backup.",
         )
     _attach(connection, number, path, database_id, _options(path))
 
@@ -160,8 +160,8 @@ def convert(connection: duck.Connection, number: int, path: Path, database_id: s
         )
         if applied := last_applied(connection, number):
             raise CatalogFileError(
-                f'shard file "{path}" has come to entry {applied} of a log, but the catalog is of a time without logs',
-                hint="Files of different times were mixed. Restore the directory from one backup.",
+                f'shard file "{path}" is at WAL entry {applied}, but the catalog predates the WAL',
+                hint="The files are from different points in time. Restore the directory from one backup.",
             )
         duck.execute(connection, f"CHECKPOINT {alias(number)}")
     finally:
@@ -180,7 +180,7 @@ def _attach(connection: duck.Connection, number: int, path: Path, database_id: s
     if not path.exists():
         raise MissingShardFileError(
             f'shard file "{path}" is missing',
-            hint="Put the file back from a backup of this directory, together with the rest of it.",
+            hint="Restore the whole directory, including this file, from a backup.",
         )
     try:
         duck.execute(connection, f"ATTACH {quote_string(str(path))} AS {alias(number)}{options}")
@@ -192,8 +192,8 @@ def _attach(connection: duck.Connection, number: int, path: Path, database_id: s
         ) from None
     if found != [(database_id, number)]:
         raise CatalogFileError(
-            f'shard file "{path}" belongs to another database or shard: it says {found}, '
-            f"expected [({database_id!r}, {number})]",
+            f'shard file "{path}" belongs to another database or shard: found {found}, expected [('
+            f"{database_id!r}, {number})]",
             hint="Files of different databases were mixed. Restore the directory from one backup.",
         )
 

@@ -57,7 +57,7 @@ def _write_str(parts: Parts, value: str) -> None:
     try:
         data = value.encode()
     except UnicodeEncodeError as error:  # Half of a surrogate pair.
-        raise ProgrammingError(f"a text cannot be written as UTF-8: {error}", sqlstate="22023") from None
+        raise ProgrammingError(f"could not encode a string as UTF-8: {error}", sqlstate="22023") from None
     parts += (_LENGTH.pack(b"s", len(data)), data)
 
 
@@ -157,7 +157,7 @@ def _write_other(parts: Parts, value: Any) -> None:
         return
     raise NotSupportedError(
         f"a value of the Python type {type(value).__name__} cannot be a parameter",
-        hint="Give it as a type that DuckDB takes, such as int, float, str or datetime.",
+        hint="Convert it to a type that DuckDB accepts, such as int, float, str or datetime.",
     )
 
 
@@ -179,7 +179,7 @@ def _content(data: bytes, at: int) -> tuple[bytes, int]:
     start = at + _LENGTH.size
     end = start + _LENGTH.unpack_from(data, at)[1]
     if end > len(data):
-        raise LogDamagedError(f"the value at byte {at} is longer than what is there")
+        raise LogDamagedError(f"the value at byte {at} is truncated")
     return data[start:end], end
 
 

@@ -29,8 +29,8 @@ def within_reach(batch: pa.RecordBatch) -> pa.RecordBatch:
     for field, column in zip(batch.schema, batch.columns, strict=True):
         if "_view" in str(field.type) and any(one and one.size >= REACH_BYTES for one in column.buffers()):
             raise OperationalError(
-                f'{batch.num_rows} successive values of "{field.name}" have more than 2 GB together',
+                f'{batch.num_rows} consecutive values of "{field.name}" exceed 2 GB in total',
                 sqlstate="54000",
-                hint="Take fewer of these rows in one statement.",
+                hint="Process fewer of these rows per statement.",
             )
     return batch

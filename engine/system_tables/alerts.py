@@ -47,44 +47,44 @@ def _history(gateway: Gateway) -> Sequence[Row]:
 TABLES = (
     SystemTable(
         "alerts",
-        "The rules of alerts and their states: those that fire come first.",
+        "Alert rules and their states, firing alerts first.",
         (
-            Shown("name", "VARCHAR", "the name of the rule"),
+            Shown("name", "VARCHAR", "rule name"),
             Shown("level", "VARCHAR", "`info`, `warning`, `error` or `critical`"),
             Shown(
                 "state",
                 "VARCHAR",
-                "`ok`, `pending` (true, but not for long enough), `firing`, `failing` (the condition"
-                " cannot be evaluated); `NULL` at first",
+                "`ok`, `pending` (not yet true for `for_s`), `firing`, `failing` (cannot be evaluated); "
+                "initially `NULL`",
             ),
-            Shown("since", "TIMESTAMPTZ", "when it came into that state"),
-            Shown("value", "VARCHAR", "what the condition compared last"),
-            Shown("message", "VARCHAR", "what it means, or why it fails"),
+            Shown("since", "TIMESTAMPTZ", "time of the last state change"),
+            Shown("value", "VARCHAR", "last value compared"),
+            Shown("message", "VARCHAR", "alert text or evaluation error"),
             Shown("for_s", "DOUBLE", "how long the condition must be true"),
             Shown(
                 "silenced_until",
                 "TIMESTAMPTZ",
-                "until when it is silenced",
+                "end of the silence",
             ),
-            Shown("condition", "VARCHAR", "what must be true"),
+            Shown("condition", "VARCHAR", "SQL condition"),
         ),
         _alerts,
     ),
     SystemTable(
         "alert_history",
-        "The alerts that were sent, the oldest first.",
+        "Alerts sent, oldest first.",
         (
-            Shown("happened_at", "TIMESTAMPTZ", "when"),
-            Shown("name", "VARCHAR", "the name of the rule"),
-            Shown("level", "VARCHAR", "its level then"),
+            Shown("happened_at", "TIMESTAMPTZ", "event time"),
+            Shown("name", "VARCHAR", "rule name"),
+            Shown("level", "VARCHAR", "level at the time"),
             Shown(
                 "event",
                 "VARCHAR",
-                "`fired`, `resolved`, `failed` (its condition cannot be evaluated), `test` (`TEST"
-                " ALERT`) or `undelivered` (the webhook refuses it)",
+                "`fired`, `resolved`, `failed` (cannot be evaluated), `test` (`TEST ALERT`) or `undelivered` "
+                "(webhook failed)",
             ),
-            Shown("value", "VARCHAR", "what the condition compared"),
-            Shown("message", "VARCHAR", "what was sent"),
+            Shown("value", "VARCHAR", "value compared"),
+            Shown("message", "VARCHAR", "text sent"),
         ),
         _history,
     ),

@@ -79,14 +79,14 @@ def _daily(trend: float | None) -> int | None:
 
 
 _RATES = (
-    Shown("reads_per_s", "DOUBLE", "statements, by a sample of the last minute"),
-    Shown("writes_per_s", "DOUBLE", "likewise"),
+    Shown("reads_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
+    Shown("writes_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
 )
 
 TABLES = (
     SystemTable(
         "advice",
-        "What should be split or moved, and why; what will be full or too busy. The most urgent comes first.",
+        "Recommended shard splits and moves, and capacity forecasts, most urgent first.",
         (
             Shown(
                 "kind",
@@ -94,40 +94,40 @@ TABLES = (
                 "`leaving node`, `zones`, `uneven nodes`, `spare group`, `share of a group`, `busy shard`, "
                 "`large shard` or `forecast`",
             ),
-            Shown("about", "VARCHAR", "a node, a group, a table or a shard"),
-            Shown("what", "VARCHAR", "is to be done"),
-            Shown("why", "VARCHAR", "with the figures"),
-            Shown("statement", "VARCHAR", "that does it; `NULL` if none can"),
-            Shown("is_automatic", "BOOLEAN", "whether `balancing = 'on'` would run it as things are"),
+            Shown("about", "VARCHAR", "node, group, table or shard"),
+            Shown("what", "VARCHAR", "recommended action"),
+            Shown("why", "VARCHAR", "reason"),
+            Shown("statement", "VARCHAR", "SQL for the action, if any"),
+            Shown("is_automatic", "BOOLEAN", "whether `balancing = 'on'` would run it now"),
         ),
         _advice,
     ),
     SystemTable(
         "shard_load",
-        "How large and how busy each shard of each table is, with the clients of all nodes.",
+        "Size and cluster-wide load of each table shard.",
         (
-            Shown("table_schema", "VARCHAR", "the table"),
-            Shown("table_name", "VARCHAR", "the table"),
-            Shown("shard", "INTEGER", "its number in the table"),
-            Shown("group_name", "VARCHAR", "the group of nodes that it is; `NULL` if all nodes have it"),
+            Shown("table_schema", "VARCHAR", "table"),
+            Shown("table_name", "VARCHAR", "table"),
+            Shown("shard", "INTEGER", "shard number in the table"),
+            Shown("group_name", "VARCHAR", "replication group; `NULL` if on all nodes"),
             Shown("bytes", "BIGINT", "as in `shards`"),
-            Shown("bytes_per_day", "BIGINT", "by how much it grows; `NULL` without a trend"),
+            Shown("bytes_per_day", "BIGINT", "growth rate; `NULL` without a trend"),
             *_RATES,
-            Shown("middle_key", "VARCHAR", "of `RANGE`: half of the keys that are asked for are below it"),
+            Shown("middle_key", "VARCHAR", "median accessed key, for `RANGE`"),
         ),
         _shard_load,
     ),
     SystemTable(
         "node_load",
-        "What each node keeps and does; the load of a group counts for its primary.",
+        "Size and load of each node. A group's load is attributed to its primary.",
         (
-            Shown("node", "VARCHAR", "its name"),
-            Shown("groups", "VARCHAR[]", "that it keeps"),
-            Shown("primary_of", "VARCHAR[]", "those of them whose primary it is"),
+            Shown("node", "VARCHAR", "node name"),
+            Shown("groups", "VARCHAR[]", "groups it hosts"),
+            Shown("primary_of", "VARCHAR[]", "groups it is the primary of"),
             *_RATES,
-            Shown("bytes", "BIGINT", "of all shards that it keeps, as in `shards`"),
-            Shown("free_bytes", "BIGINT", "of its disk"),
-            Shown("free_bytes_per_day", "BIGINT", "how that changes; `NULL` without a trend"),
+            Shown("bytes", "BIGINT", "total size of its shards, as in `shards`"),
+            Shown("free_bytes", "BIGINT", "free disk space"),
+            Shown("free_bytes_per_day", "BIGINT", "change in free space; `NULL` without a trend"),
         ),
         _node_load,
     ),

@@ -37,21 +37,19 @@ def _place(name: str, key: Sequence[str]) -> int | None:
 TABLES = (
     SystemTable(
         "columns",
-        "The columns of the tables, in order.",
+        "Table columns, in order.",
         (
-            Shown("table_schema", "VARCHAR", "the table"),
-            Shown("table_name", "VARCHAR", "the table"),
-            Shown("column_name", "VARCHAR", "the column"),
-            Shown("position", "INTEGER", "its place in the table, from 1"),
-            Shown("column_type", "VARCHAR", "its DuckDB type"),
+            Shown("table_schema", "VARCHAR", "table"),
+            Shown("table_name", "VARCHAR", "table"),
+            Shown("column_name", "VARCHAR", "column"),
+            Shown("position", "INTEGER", "position in the table, from 1"),
+            Shown("column_type", "VARCHAR", "DuckDB type"),
             Shown(
                 "shard_key_position",
                 "INTEGER",
-                "its place in that key, from 1; `NULL` if it is not in it",
+                "position in the key, from 1; otherwise `NULL`",
             ),
-            Shown(
-                "primary_key_position", "INTEGER", "its place in that key, from 1; `NULL` if it is not in it"
-            ),
+            Shown("primary_key_position", "INTEGER", "position in the key, from 1; otherwise `NULL`"),
         ),
         _rows,
     ),

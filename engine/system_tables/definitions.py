@@ -66,9 +66,9 @@ def _spreads(gateway: Gateway) -> bool:
 TABLES = (
     SystemTable(
         "definitions",
-        "The statements that make the database again, but for its rows.",
+        "The DDL that recreates the database schema.",
         (
-            Shown("position", "INTEGER", "its place, from 1, in an order in which they can be run"),
+            Shown("position", "INTEGER", "execution order, from 1"),
             Shown(
                 "kind",
                 "VARCHAR",
@@ -76,9 +76,9 @@ TABLES = (
                 " `foreign key` or"
                 " `trigger`",
             ),
-            Shown("schema_name", "VARCHAR", "where it is"),
-            Shown("name", "VARCHAR", "its name; of an index or a trigger, that of the table"),
-            Shown("sql", "VARCHAR", "the statement"),
+            Shown("schema_name", "VARCHAR", "schema"),
+            Shown("name", "VARCHAR", "object name; the table's for an index or trigger"),
+            Shown("sql", "VARCHAR", "DDL statement"),
         ),
         _rows,
     ),

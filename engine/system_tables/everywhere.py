@@ -32,8 +32,8 @@ _TIMEOUT_S = 0.5
 """Other system tables are not to be had meanwhile."""
 
 _WHERE = (
-    Shown("node", "VARCHAR", "the node that tells it"),
-    Shown("node_error", "VARCHAR", "why the node has not answered; the row has nothing else then"),
+    Shown("node", "VARCHAR", "reporting node"),
+    Shown("node_error", "VARCHAR", "why the node did not respond; its other columns are then empty"),
 )
 
 

@@ -34,15 +34,15 @@ def _quoted(value: str) -> str:
 TABLES = (
     SystemTable(
         "metrics",
-        "The metrics of this node, as Prometheus reads them.",
+        "Prometheus metrics of this node.",
         (
             Shown(
                 "name",
                 "VARCHAR",
-                "of the metric; those of a histogram end in `_bucket`, `_sum`, `_count`",
+                "metric name; histograms add `_bucket`, `_sum`, `_count`",
             ),
-            Shown("labels", "MAP(VARCHAR, VARCHAR)", "what it was measured for: `labels['kind']`"),
-            Shown("value", "DOUBLE", "its value now"),
+            Shown("labels", "MAP(VARCHAR, VARCHAR)", "labels, such as `labels['kind']`"),
+            Shown("value", "DOUBLE", "current value"),
         ),
         _metrics,
     ),

@@ -79,8 +79,8 @@ def check_target(statement: Statement) -> None:
 
 def _refused(lexeme: Lexeme) -> ProgrammingError:
     return ProgrammingError(
-        f'"{lexeme.identifier}" belongs to duckraft itself and cannot be changed',
+        f'"{lexeme.identifier}" is a system object and cannot be modified',
         sqlstate="42501",
-        hint="The system tables can be read; shards are changed through their tables.",
+        hint="System tables are read-only. Modify shards through their tables.",
         position=lexeme.start + 1,
     )

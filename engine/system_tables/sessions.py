@@ -14,20 +14,20 @@ if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
 
 _COLUMNS = (
-    Shown("session", "VARCHAR", "what `CANCEL SESSION` and `KILL SESSION` take"),
-    Shown("user_name", "VARCHAR", "who has logged in; `NULL` without users"),
+    Shown("session", "VARCHAR", "ID for `CANCEL SESSION` and `KILL SESSION`"),
+    Shown("user_name", "VARCHAR", "user; `NULL` without users"),
     Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines` or `quack`"),
-    Shown("address", "VARCHAR", "of the client; `NULL` for the program that embeds the database"),
-    Shown("application", "VARCHAR", "as the client calls itself"),
+    Shown("address", "VARCHAR", "client address; `NULL` if embedded"),
+    Shown("application", "VARCHAR", "application name"),
     Shown(
         "state",
         "VARCHAR",
         "`active`, `waiting` for a lock, `idle in transaction`, `failed in transaction`, `idle`",
     ),
-    Shown("transaction", "VARCHAR", "the open one, if there is one"),
-    Shown("opened_at", "TIMESTAMPTZ", "when it was opened"),
-    Shown("statement_at", "TIMESTAMPTZ", "when its statement began"),
-    Shown("statement", "VARCHAR", "that runs, or ran last"),
+    Shown("transaction", "VARCHAR", "open transaction, if any"),
+    Shown("opened_at", "TIMESTAMPTZ", "session start time"),
+    Shown("statement_at", "TIMESTAMPTZ", "statement start time"),
+    Shown("statement", "VARCHAR", "current or last statement"),
 )
 
 
@@ -75,31 +75,30 @@ def _progress(gateway: Gateway) -> Sequence[Row]:
 
 
 TABLES = (
-    SystemTable("sessions", "The sessions, in the order in which they were opened.", _COLUMNS, _rows),
+    SystemTable("sessions", "Sessions, oldest first.", _COLUMNS, _rows),
     SystemTable(
         "clients",
-        "The sessions of clients, without those of the program that embeds the database.",
+        "Client sessions, excluding embedded ones.",
         _COLUMNS,
         query="FROM memory.duckraft.sessions WHERE protocol <> 'embedded'",
         reads=("sessions",),
     ),
     SystemTable(
         "progress",
-        "How far the statements on this node are, or the last ones of their sessions; a row"
-        " for each part that runs by itself.",
+        "Progress of each session's current or last statement on this node, one row per independent part.",
         (
-            Shown("session", "VARCHAR", "the session"),
+            Shown("session", "VARCHAR", "session ID"),
             Shown(
                 "part",
                 "VARCHAR",
-                "a fragment of `EXPLAIN`, or `change`; `NULL` for the whole statement",
+                "`EXPLAIN` fragment, or `change`; `NULL` for the whole statement",
             ),
-            Shown("node", "VARCHAR", "who does it"),
-            Shown("shards", "INTEGER[]", "of the table for a fragment, else of the database"),
+            Shown("node", "VARCHAR", "executing node"),
+            Shown("shards", "INTEGER[]", "table shards for a fragment, otherwise database shards"),
             Shown("state", "VARCHAR", "`waiting`, `active` or `done`"),
-            Shown("rows", "BIGINT", "read or changed so far; `NULL` if they are not counted"),
-            Shown("bytes", "BIGINT", "read so far"),
-            Shown("percent", "DOUBLE", "how much is done, as DuckDB estimates; `NULL` if it cannot"),
+            Shown("rows", "BIGINT", "rows read or written so far; `NULL` if not counted"),
+            Shown("bytes", "BIGINT", "bytes read so far"),
+            Shown("percent", "DOUBLE", "DuckDB's progress estimate, if any"),
         ),
         _progress,
     ),

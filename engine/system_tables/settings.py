@@ -7,13 +7,13 @@ from .table import Shown, SystemTable
 TABLES = (
     SystemTable(
         "settings",
-        "The settings, with the values that they have in this session.",
+        "Settings and their values in this session.",
         (
-            Shown("name", "VARCHAR", "what `SET` takes"),
-            Shown("value", "VARCHAR", "its value in this session"),
-            Shown("description", "VARCHAR", "what it does"),
-            Shown("type", "VARCHAR", "the DuckDB type of its values"),
-            Shown("scope", "VARCHAR", "`LOCAL` to the session, or `GLOBAL` to the process"),
+            Shown("name", "VARCHAR", "name for `SET`"),
+            Shown("value", "VARCHAR", "current value"),
+            Shown("description", "VARCHAR", "description"),
+            Shown("type", "VARCHAR", "DuckDB type"),
+            Shown("scope", "VARCHAR", "`LOCAL` (session) or `GLOBAL` (process)"),
         ),
         query=(
             "SELECT name, value, description, input_type AS type, scope"

@@ -22,67 +22,65 @@ if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
 
 _OF_A_TABLE = (
-    Shown("table_schema", "VARCHAR", "the table"),
-    Shown("table_name", "VARCHAR", "the table"),
+    Shown("table_schema", "VARCHAR", "table"),
+    Shown("table_name", "VARCHAR", "table"),
 )
 
 _TABLES = SystemTable(
     "tables",
-    "The tables: how each is sharded, its rows, its keys.",
+    "Tables, with their sharding, keys and row counts.",
     (
         *_OF_A_TABLE,
         Shown(
             "strategy", "VARCHAR", "`hash`, `consistent hash`, `range`, `directory`, `spread` or `reference`"
         ),
-        Shown("shard_key", "VARCHAR[]", "the columns that place a row; empty for `spread` and `reference`"),
-        Shown("shards", "INTEGER", "their number; a group of nodes is one"),
-        Shown("clause", "VARCHAR", "that of `CREATE TABLE` for this sharding"),
-        Shown("primary_key", "VARCHAR[]", "its columns"),
-        Shown("colocated_with", "VARCHAR[]", "tables whose equal keys are on the same shards"),
-        Shown("version", "BIGINT", "of the catalog, when it was changed last"),
-        Shown("replication", "VARCHAR", "its own replication mode; `NULL`: that of the cluster"),
-        Shown("rows", "BIGINT", "counted now"),
+        Shown("shard_key", "VARCHAR[]", "shard key columns; empty for `spread` and `reference`"),
+        Shown("shards", "INTEGER", "shard count; a replication group counts as one"),
+        Shown("clause", "VARCHAR", "sharding clause for `CREATE TABLE`"),
+        Shown("primary_key", "VARCHAR[]", "primary key columns"),
+        Shown("colocated_with", "VARCHAR[]", "co-located tables"),
+        Shown("version", "BIGINT", "catalog version of its last DDL change"),
+        Shown("replication", "VARCHAR", "replication mode; `NULL`: the cluster's"),
+        Shown("rows", "BIGINT", "exact row count"),
     ),
 )
 
 _SHARDS = SystemTable(
     "shards",
-    "The shards of each table: what each holds, where it is, its rows and bytes.",
+    "Shards of each table, with their key ranges, locations and sizes.",
     (
         *_OF_A_TABLE,
-        Shown("shard", "INTEGER", "its number in the table, from 0"),
+        Shown("shard", "INTEGER", "shard number in the table, from 0"),
         Shown(
             "holds",
             "VARCHAR",
             "which rows: `hash part 1 of 4`, `[10, 20)`, `'de', 'at'`, `default`, `all rows`",
         ),
-        Shown(
-            "node", "VARCHAR", "where it is; `local` is this process; a group of nodes as `east (n4, n5, n6)`"
-        ),
+        Shown("node", "VARCHAR", "`local` (this process), a node, or a group such as `east (n4, n5, n6)`"),
         Shown(
             "database_shard",
             "INTEGER",
-            "the shard of the database that holds it; `NULL` for reference tables",
+            "database shard that stores it; `NULL` for reference tables",
         ),
-        Shown("file", "VARCHAR", "relative to the data directory; `NULL` in memory"),
-        Shown("rows", "BIGINT", "counted now"),
-        Shown("file_bytes", "BIGINT", "size of the file, which all tables of the database's shard share"),
-        Shown("bytes", "BIGINT", "about what its rows take when they are moved, uncompressed"),
+        Shown("file", "VARCHAR", "path in the data directory; `NULL` if in-memory"),
+        Shown("rows", "BIGINT", "exact row count"),
+        Shown("file_bytes", "BIGINT", "size of the file, shared by all tables on the database shard"),
+        Shown("bytes", "BIGINT", "estimated uncompressed size"),
     ),
 )
 
 _OF_COLUMNS = SystemTable(
     "statistics",
-    "The bounds of each column on each shard, as DuckDB knows them.",
+    "DuckDB's column statistics for each shard.",
     (
         *_OF_A_TABLE,
-        Shown("shard", "INTEGER", "its number in the table; those without rows are not listed"),
-        Shown("column_name", "VARCHAR", "the column"),
-        Shown("column_type", "VARCHAR", "its type"),
-        Shown("min_value", "VARCHAR", "the least value or less; long texts are cut off"),
-        Shown("max_value", "VARCHAR", "the greatest value or more"),
-        Shown("has_null", "BOOLEAN", "whether there may be a `NULL`"),
-        Shown("approx_unique", "BIGINT", "about how many different values there are, where DuckDB knows"),
+        Shown("shard", "INTEGER", "shard number in the table; empty shards are omitted"),
+        Shown("column_name", "VARCHAR", "column"),
+        Shown("column_type", "VARCHAR", "DuckDB type"),
+        Shown("min_value", "VARCHAR", "lower bound; long strings are truncated"),
+        Shown("max_value", "VARCHAR", "upper bound"),
+        Shown("has_null", "BOOLEAN", "whether it may contain `NULL`"),
+        Shown("approx_unique", "BIGINT", "estimated distinct values, if known"),
     ),
 )
 

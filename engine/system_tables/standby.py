@@ -29,15 +29,15 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 STANDBY = SystemTable(
     "standby",
-    "How far a [standby](standby.md) has followed its source: one row, or none in any other database.",
+    "Replay status of a [standby](backups.md), one row; empty in other databases.",
     (
-        Shown("source", "VARCHAR", "the archive that it follows"),
-        Shown("position", "BIGINT", "in the source's log"),
-        Shown("as_of", "TIMESTAMPTZ", "it has all that the source had committed by then"),
-        Shown("lag_s", "DOUBLE", "how long ago that is"),
-        Shown("error", "VARCHAR", "what keeps it from following; only the primary knows"),
-        Shown("hint", "VARCHAR", "what to do about that"),
-        Shown("timeline", "VARCHAR", "the folder in the archive that it reads"),
+        Shown("source", "VARCHAR", "archive it follows"),
+        Shown("position", "BIGINT", "position in the source's WAL"),
+        Shown("as_of", "TIMESTAMPTZ", "all source commits up to this time are applied"),
+        Shown("lag_s", "DOUBLE", "age of `as_of`"),
+        Shown("error", "VARCHAR", "replay error, on the primary only"),
+        Shown("hint", "VARCHAR", "how to fix the error"),
+        Shown("timeline", "VARCHAR", "archive folder it reads"),
     ),
     _rows,
 )

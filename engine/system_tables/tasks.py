@@ -49,29 +49,27 @@ def _row(task: Task) -> Row:
 TABLES = (
     SystemTable(
         "tasks",
-        "What gives rows another place: the tasks that are unfinished, and the last twenty others.",
+        "Resharding tasks: all unfinished ones and the last 20 finished.",
         (
-            Shown("task", "BIGINT", "its number"),
-            Shown("tables", "VARCHAR", "those that it moves together"),
+            Shown("task", "BIGINT", "task ID"),
+            Shown("tables", "VARCHAR", "tables moved together"),
             Shown(
                 "state",
                 "VARCHAR",
-                "`planning`, `copying`, `following`, `switching`, `reversible`, `reversing`, `paused`, `cleaning`;"
-                " at its end `done`, `reversed`, `cancelled` or `failed`",
+                "`planning`, `copying`, `following`, `switching`, `reversible`, `reversing`, `paused`, "
+                "`cleaning`; finally `done`, `reversed`, `cancelled` or `failed`",
             ),
-            Shown("percent", "DOUBLE", "of its rows that are copied; 100 once it has switched"),
-            Shown("rows_per_s", "BIGINT", "how fast it copies, its rests included"),
-            Shown("left_s", "DOUBLE", "how long copying will take at that rate"),
-            Shown("rows", "BIGINT", "how many it has to copy, as counted when it began"),
-            Shown(
-                "rows_moved", "BIGINT", "those of them that get another shard; the others are written anew"
-            ),
-            Shown("bytes", "BIGINT", "an estimate for the rows that it copies, uncompressed"),
-            Shown("begun_at", "TIMESTAMPTZ", "when it was asked for"),
-            Shown("switched_at", "TIMESTAMPTZ", "since when the new layout is in use"),
-            Shown("reversible_until", "TIMESTAMPTZ", "when it confirms itself"),
-            Shown("layout", "VARCHAR", "what its tables are to be"),
-            Shown("trouble", "VARCHAR", "what it waits for, or has failed with"),
+            Shown("percent", "DOUBLE", "percentage of rows copied; 100 after the switch"),
+            Shown("rows_per_s", "BIGINT", "copy rate, including pauses"),
+            Shown("left_s", "DOUBLE", "estimated remaining copy time"),
+            Shown("rows", "BIGINT", "rows to copy, counted at the start"),
+            Shown("rows_moved", "BIGINT", "rows that change shard; the rest are rewritten"),
+            Shown("bytes", "BIGINT", "estimated uncompressed size to copy"),
+            Shown("begun_at", "TIMESTAMPTZ", "time requested"),
+            Shown("switched_at", "TIMESTAMPTZ", "time of the switch to the new layout"),
+            Shown("reversible_until", "TIMESTAMPTZ", "time of automatic confirmation"),
+            Shown("layout", "VARCHAR", "target layout"),
+            Shown("trouble", "VARCHAR", "wait reason or error"),
         ),
         _tasks,
     ),

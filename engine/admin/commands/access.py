@@ -9,7 +9,7 @@ from ...access.rights import Right, TableRight
 from ...access.statements import DEFAULT_USAGE
 from ..command import Command
 
-_GROUP = "Users and rights"
+_GROUP = "Users and privileges"
 _OPTIONS = (
     "[PASSWORD 'text'] [LOGIN | NOLOGIN] [SUPERUSER | NOSUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
     " [STATEMENT LIMIT 'duration']"
@@ -20,8 +20,7 @@ _SYSTEM_RIGHTS = " | ".join(Right)
 COMMANDS = (
     Command(
         f"CREATE USER [IF NOT EXISTS] name {_OPTIONS} [IN ROLE role [, …]]",
-        "Make a user, who can log in. Only a verifier of the password is stored; it may be"
-        " given in its place.",
+        "Create a user. Only a password verifier is stored; you can supply one instead of the password.",
         "CREATE USER ada PASSWORD 'correct horse battery' CONNECTION LIMIT 10",
         _GROUP,
         Right.MANAGE_USERS,
@@ -29,7 +28,7 @@ COMMANDS = (
     ),
     Command(
         f"CREATE ROLE [IF NOT EXISTS] name {_OPTIONS} [IN ROLE role [, …]]",
-        "Make a role that others can be members of.",
+        "Create a role.",
         "CREATE ROLE readers",
         _GROUP,
         Right.MANAGE_USERS,
@@ -37,7 +36,7 @@ COMMANDS = (
     ),
     Command(
         f"ALTER USER name {_OPTIONS}",
-        "Change a user or role; everybody may change their own password.",
+        "Alter a user or role. Users can change their own password.",
         "ALTER USER ada PASSWORD 'another one' VALID UNTIL '2030-01-31'",
         _GROUP,
         Right.MANAGE_USERS,
@@ -46,7 +45,7 @@ COMMANDS = (
     ),
     Command(
         "ALTER USER name {SET setting = value | RESET {setting | ALL}}",
-        "Change the settings that a user's sessions begin with; everybody may change their own.",
+        "Set a user's session defaults. Users can change their own.",
         "ALTER USER ada SET dialect = 'postgresql'",
         _GROUP,
         Right.MANAGE_USERS,
@@ -55,7 +54,7 @@ COMMANDS = (
     ),
     Command(
         "DROP USER [IF EXISTS] name [, …]",
-        "Drop users or roles; those that own something are refused.",
+        "Drop users or roles. Fails if they own objects.",
         "DROP USER ada",
         _GROUP,
         Right.MANAGE_USERS,
@@ -64,7 +63,7 @@ COMMANDS = (
     ),
     Command(
         f"GRANT {{{_TABLE_RIGHTS} | ALL}} [, …] ON [TABLE] {{table [, …] | ALL TABLES IN SCHEMA schema}} TO role [, …]",
-        "Give rights on tables and views to roles, or to PUBLIC. The owner and superusers may.",
+        "Grant privileges on tables and views to roles or PUBLIC. For owners and superusers.",
         "GRANT SELECT, INSERT ON orders TO ada",
         _GROUP,
         prepares=("CREATE USER ada",),
@@ -72,7 +71,7 @@ COMMANDS = (
     ),
     Command(
         f"GRANT {{{_SYSTEM_RIGHTS} | ALL}} [, …] ON SYSTEM TO role [, …]",
-        "Give rights on the whole system to roles; nobody can give what they do not have.",
+        "Grant system privileges. You can grant only those you have.",
         "GRANT MONITOR, OPERATE ON SYSTEM TO ada",
         _GROUP,
         Right.MANAGE_USERS,
@@ -81,7 +80,7 @@ COMMANDS = (
     ),
     Command(
         "GRANT role [, …] TO role [, …]",
-        "Make roles members of others, whose rights they then have, too.",
+        "Grant membership in roles. Members inherit their privileges.",
         "GRANT readers TO ada",
         _GROUP,
         Right.MANAGE_USERS,
@@ -90,7 +89,7 @@ COMMANDS = (
     ),
     Command(
         "REVOKE right [, …] {ON [TABLE] table [, …] | ON SYSTEM} FROM role [, …]",
-        "Take rights back, in the forms of `GRANT`; also `REVOKE role FROM role`.",
+        "Revoke privileges, in the same forms as `GRANT`, including `REVOKE role FROM role`.",
         "REVOKE INSERT ON orders FROM ada",
         _GROUP,
         prepares=("CREATE USER ada", "GRANT ALL ON orders TO ada"),
@@ -98,8 +97,8 @@ COMMANDS = (
     ),
     Command(
         DEFAULT_USAGE,
-        "Have rights granted on the tables, views or sequences that a role makes from now on: whoever says it,"
-        " unless `FOR ROLE` names one of which it is a member.",
+        "Grant privileges on future tables, views or sequences created by you or, with `FOR ROLE`, by a role "
+        "you belong to.",
         "ALTER DEFAULT PRIVILEGES IN SCHEMA main GRANT SELECT ON TABLES TO ada",
         _GROUP,
         prepares=("CREATE USER ada",),
@@ -107,7 +106,7 @@ COMMANDS = (
     ),
     Command(
         "ALTER TABLE table OWNER TO role",
-        "Give a table to another owner; likewise views, sequences, macros, types and schemas.",
+        "Change the owner of a table, view, sequence, macro, type or schema.",
         "ALTER TABLE orders OWNER TO ada",
         _GROUP,
         prepares=("CREATE USER ada",),

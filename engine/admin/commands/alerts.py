@@ -37,7 +37,7 @@ def _alerting(call: Call) -> Alerting:
 def _name(call: Call) -> str:
     *schema, name = call.arguments.names["name"]
     if schema:
-        raise ProgrammingError("the name of an alert has no schema", sqlstate="42601")
+        raise ProgrammingError("alert name cannot be schema-qualified", sqlstate="42601")
     return name
 
 
@@ -123,8 +123,7 @@ def _reset_webhook(call: Call) -> Result:
 COMMANDS = (
     Command(
         f"CREATE [OR REPLACE] ALERT name WHEN condition {_REST}",
-        "Make a rule: its alert fires when the condition, mostly over system tables, has been"
-        " true for so long.",
+        "Create an alert that fires once a condition, usually on system tables, has held for a given time.",
         _EXAMPLE,
         _GROUP,
         Right.OPERATE,
@@ -133,7 +132,7 @@ COMMANDS = (
     ),
     Command(
         f"ALTER ALERT name [WHEN condition] {_REST}",
-        "Change parts of a rule, also of a built-in one.",
+        "Alter a custom or built-in alert.",
         "ALTER ALERT lock_wait FOR '1min' LEVEL ERROR",
         _GROUP,
         Right.OPERATE,
@@ -141,7 +140,7 @@ COMMANDS = (
     ),
     Command(
         "DROP ALERT [IF EXISTS] name",
-        "Drop a rule, also a built-in one.",
+        "Drop a custom or built-in alert.",
         "DROP ALERT shard_skew",
         _GROUP,
         Right.OPERATE,
@@ -149,7 +148,7 @@ COMMANDS = (
     ),
     Command(
         "RESET ALERT name",
-        "Restore a built-in rule, also one that was dropped.",
+        "Restore a built-in alert, even if dropped.",
         "RESET ALERT lock_wait",
         _GROUP,
         Right.OPERATE,
@@ -157,7 +156,7 @@ COMMANDS = (
     ),
     Command(
         "SILENCE ALERT name FOR 'time'",
-        "Send nothing about an alert for so long; `'0'` ends that. If it still fires then, it is sent.",
+        "Silence an alert for a time; `'0'` ends the silence. It is sent afterward if still firing.",
         "SILENCE ALERT shard_skew FOR '1h'",
         _GROUP,
         Right.OPERATE,
@@ -165,7 +164,7 @@ COMMANDS = (
     ),
     Command(
         "TEST ALERT name",
-        "Send an alert as if it had fired; the rows say to whom, and with which result.",
+        "Send a test alert and return the result for each recipient.",
         "TEST ALERT old_transaction",
         _GROUP,
         Right.OPERATE,
@@ -174,7 +173,7 @@ COMMANDS = (
     ),
     Command(
         "SET GLOBAL ALERT_WEBHOOK = value",
-        "Send alerts to the web server at this URL. In a cluster that is `SET CLUSTER alert_webhook`.",
+        "Send alerts to this URL. In a cluster, same as `SET CLUSTER alert_webhook`.",
         "SET GLOBAL alert_webhook = 'https://alerts.example/duckraft'",
         _GROUP,
         Right.OPERATE,
@@ -182,7 +181,7 @@ COMMANDS = (
     ),
     Command(
         "SHOW ALERT_WEBHOOK",
-        "The whole URL of that web server, with its secrets.",
+        "Show the full webhook URL, including secrets.",
         "SHOW alert_webhook",
         _GROUP,
         Right.OPERATE,
@@ -191,7 +190,7 @@ COMMANDS = (
     ),
     Command(
         "RESET GLOBAL ALERT_WEBHOOK",
-        "Send alerts to no web server.",
+        "Disable the webhook.",
         "RESET GLOBAL alert_webhook",
         _GROUP,
         Right.OPERATE,

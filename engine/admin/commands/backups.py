@@ -62,7 +62,8 @@ def _configure(setting: ArchiveSetting, call: Call) -> Result:
         given = None
     if call.gateway.directory is None:
         raise NotSupportedError(
-            "a database in memory has no archive", hint="Open it in a directory, or use EXPORT DATABASE."
+            "an in-memory database cannot have an archive",
+            hint="Open the database in a directory, or use EXPORT DATABASE.",
         )
     backups = _backups(call, f"{verb} GLOBAL {setting.name}")
     if given and setting.names_file and not _may_use_files(call):
@@ -71,8 +72,10 @@ def _configure(setting: ArchiveSetting, call: Call) -> Result:
         )
     backups.configure(**{setting.field: setting.value(given)})
     if call.gateway.catalog.archive.location and (error := backups.status().error):
-        hint = "It is tried again and again; SHOW ARCHIVE tells how that goes."
-        call.tell([Notice(f"the archive cannot be written: {error}", "01000", hint=hint, severity="WARNING")])
+        hint = "Archiving is retried automatically. See SHOW ARCHIVE."
+        call.tell(
+            [Notice(f"could not write to the archive: {error}", "01000", hint=hint, severity="WARNING")]
+        )
     return Result((), verb)
 
 
@@ -91,8 +94,8 @@ def _back_up(call: Call) -> Result:
 def _verify(call: Call) -> Result:
     found = _backups(call, "VERIFY BACKUP").verify(call.arguments.strings.get("backup"))
     if call.gateway.catalog.grouped:
-        hint = "Groups have archives of their own, which `duckraft restore` tries."
-        call.tell([Notice("tables over groups were not verified", "01000", hint=hint, severity="WARNING")])
+        hint = "Each replication group has its own archive. Test those with `duckraft restore`."
+        call.tell([Notice("distributed tables were not verified", "01000", hint=hint, severity="WARNING")])
     return rows_result(_VERIFIED, [astuple(found)], "VERIFY")
 
 
@@ -101,7 +104,9 @@ def _commits(call: Call) -> Result:
     limit = given.numbers.get("n", _COMMITS_SHOWN)
     if limit > _MOST_COMMITS:
         raise ProgrammingError(
-            f"SHOW COMMITS lists {_MOST_COMMITS} at most", sqlstate="54000", hint="Go back by UNTIL."
+            f"SHOW COMMITS can list at most {_MOST_COMMITS} commits",
+            sqlstate="54000",
+            hint="Use UNTIL to see earlier commits.",
         )
     until_us = _moment_us(call, given.strings["until"]) if "until" in given.strings else None
     if "since" in given.strings:
@@ -134,7 +139,9 @@ def _moment_us(call: Call, text: str) -> int:
 
 def _place(call: Call, name: tuple[str, ...]) -> tuple[str, str]:
     if call.gateway.is_elsewhere(name):
-        raise NotSupportedError(f'the archive has only tables of this database, and not "{".".join(name)}"')
+        raise NotSupportedError(
+            f'''cannot restore "{".".join(name)}": the archive contains only tables of this database'''
+        )
     return call.gateway.schema_and_name(name)
 
 
@@ -143,7 +150,7 @@ def _of_setting(setting: ArchiveSetting, example: str) -> tuple[Command, Command
     return (
         Command(
             f"SET GLOBAL {word} {{= value | TO 'value'}}",
-            f"Say {about}. For superusers.",
+            f"Set the {about}. For superusers.",
             f"SET GLOBAL {setting.name} = '{example}'",
             _GROUP,
             run=partial(_configure, setting),
@@ -152,9 +159,9 @@ def _of_setting(setting: ArchiveSetting, example: str) -> tuple[Command, Command
         ),
         Command(
             f"RESET GLOBAL {word}",
-            "Archive no more; what the store has stays there."
+            "Stop archiving. Archived data is kept."
             if setting.field == "location"
-            else "Give it its default.",
+            else "Reset to the default.",
             f"RESET GLOBAL {setting.name}",
             _GROUP,
             run=partial(_configure, setting),
@@ -170,7 +177,7 @@ COMMANDS = (
     *(one for pair in map(_of_setting, OF_ARCHIVE.values(), _EXAMPLES) for one in pair),
     Command(
         "BACKUP [FULL]",
-        "Make a base backup now, while changes go on. `FULL` shares no blocks with earlier ones.",
+        "Take an online base backup. `FULL` shares no blocks with earlier backups.",
         "BACKUP",
         _GROUP,
         Right.BACKUP,
@@ -180,7 +187,7 @@ COMMANDS = (
     ),
     Command(
         "VERIFY BACKUP ['backup']",
-        "Restore the newest base backup, or this one, in a scratch place, and compare its rows with the database's.",
+        "Restore the latest or given base backup to a temporary directory and compare it with the database.",
         "VERIFY BACKUP",
         _GROUP,
         Right.BACKUP,
@@ -190,7 +197,7 @@ COMMANDS = (
     ),
     Command(
         "SHOW COMMITS [OF table] [SINCE 'since'] [UNTIL 'until'] [LIMIT n]",
-        "What was committed, without its values. Unless more is said: the last 100 commits within an hour.",
+        "List commits, without their values. Default: the last 100 within an hour.",
         "SHOW COMMITS OF orders SINCE '10 minutes ago'",
         _GROUP,
         Right.BACKUP,
@@ -200,7 +207,7 @@ COMMANDS = (
     ),
     Command(
         "RESTORE TABLE table {AS OF 'moment' | BEFORE POSITION n} [AS name]",
-        "Bring a table [back](backups.md#a-table) as it was, under its name or another one that is free.",
+        "[Restore](backups.md) a table to a point in time, under its own or another unused name.",
         "RESTORE TABLE orders AS OF '10 minutes ago' AS orders_before",
         _GROUP,
         Right.BACKUP,

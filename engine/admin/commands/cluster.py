@@ -12,7 +12,7 @@ from ..coordination import Coordination
 from ..failover import Failover
 from ..replication import Replication
 
-_GROUP = "The cluster"
+_GROUP = "Cluster"
 _NO_CLUSTER = "55000"
 _PRIMARY = (Column("primary_node", "VARCHAR"),)
 _CHECKS = (
@@ -113,13 +113,13 @@ def _drop_group(call: Call) -> Result:
 def _group(call: Call) -> str:
     *schema, name = call.arguments.names["group"]
     if schema:
-        raise ProgrammingError("the name of a group has no schema", sqlstate="42601")
+        raise ProgrammingError("replication group name cannot be schema-qualified", sqlstate="42601")
     return name
 
 
 def _identifier(text: str) -> str:
     """The name that an expression is. Raises ProgrammingError."""
-    words = Words(text, "A node is named as SHOW NODES does, in double quotes if that is no word.")
+    words = Words(text, "Use a node name from SHOW NODES, in double quotes if it is not a plain identifier.")
     name = words.name()
     words.finish()
     return name
@@ -128,7 +128,7 @@ def _identifier(text: str) -> str:
 COMMANDS = (
     Command(
         "SET CLUSTER name = value",
-        "Change a setting of the cluster on all nodes; `DEFAULT` resets it. `SHOW CLUSTER` lists them.",
+        "Change a cluster-wide setting; `DEFAULT` resets it. See `SHOW CLUSTER`.",
         "SET CLUSTER replication_mode = 'semi sync (2)'",
         _GROUP,
         Right.OPERATE,
@@ -137,7 +137,7 @@ COMMANDS = (
     ),
     Command(
         "RESET CLUSTER name",
-        "Give a setting of the cluster its default value.",
+        "Reset a cluster setting to its default.",
         "RESET CLUSTER replication_mode",
         _GROUP,
         Right.OPERATE,
@@ -146,8 +146,7 @@ COMMANDS = (
     ),
     Command(
         "FAILOVER [TO node]",
-        "Make another node the primary, the best one or this; no statement fails. The row"
-        " names the new primary.",
+        "Switch the primary to the given or best node without failing statements. Returns the new primary.",
         "FAILOVER TO n2",
         _GROUP,
         Right.OPERATE,
@@ -157,8 +156,8 @@ COMMANDS = (
     ),
     Command(
         "DRAIN NODE node",
-        "Move a node's roles, also in groups, to other nodes and give it no new ones, so that it can be stopped"
-        " without a failover.",
+        "Move all of a node's roles to other nodes and assign it no new ones, so that it can stop without a "
+        "failover.",
         "DRAIN NODE n3",
         _GROUP,
         Right.OPERATE,
@@ -167,7 +166,7 @@ COMMANDS = (
     ),
     Command(
         "RESUME NODE node",
-        "Let a node take part again that was drained, or that waits for this after a failure.",
+        "Return a node to service after a drain or a failure.",
         "RESUME NODE n3",
         _GROUP,
         Right.OPERATE,
@@ -176,8 +175,8 @@ COMMANDS = (
     ),
     Command(
         "REMOVE NODE node",
-        "Remove a node from the cluster and its groups; its process ends. It must be drained or down; with"
-        " `balancing = 'on'` it is drained, and first gives its groups to others.",
+        "Remove a drained or down node from the cluster and its groups, and stop its process. With "
+        "`balancing = 'on'`, it is first drained and its groups are moved.",
         "REMOVE NODE n3",
         _GROUP,
         Right.OPERATE,
@@ -186,8 +185,7 @@ COMMANDS = (
     ),
     Command(
         "ALTER NODE node SET RECOVERY {IMMEDIATE | DELAYED 'time' | MANUAL}",
-        "When a node takes part again after a failure: at once, once it has been up for so"
-        " long, or on `RESUME NODE`.",
+        "Set when a node rejoins after a failure: immediately, after a delay, or on `RESUME NODE`.",
         "ALTER NODE n3 SET RECOVERY DELAYED '30s'",
         _GROUP,
         Right.OPERATE,
@@ -196,7 +194,7 @@ COMMANDS = (
     ),
     Command(
         "CREATE REPLICATION GROUP group ON NODES (node [, …])",
-        "Make a [group](cluster.md#groups-of-nodes) of nodes, which keeps shards of its own.",
+        "Create a [replication group](cluster.md), a set of nodes with its own shards.",
         "CREATE REPLICATION GROUP g1 ON NODES (n1, n2, n3)",
         _GROUP,
         Right.OPERATE,
@@ -205,7 +203,7 @@ COMMANDS = (
     ),
     Command(
         "ALTER REPLICATION GROUP group ON NODES (node [, …])",
-        "Move a group to other nodes, which copy it first.",
+        "Move a group to other nodes, which copy its data first.",
         "ALTER REPLICATION GROUP g1 ON NODES (n2, n3, n4)",
         _GROUP,
         Right.OPERATE,
@@ -214,7 +212,7 @@ COMMANDS = (
     ),
     Command(
         "DROP REPLICATION GROUP group",
-        "End a group that no table uses.",
+        "Drop a group that no table uses.",
         "DROP REPLICATION GROUP g1",
         _GROUP,
         Right.OPERATE,
@@ -223,8 +221,8 @@ COMMANDS = (
     ),
     Command(
         "CHECK REPLICAS",
-        "Compare every table on every replica, also of groups, with its primary's, by checksums as of one"
-        " moment. Changes go on; every node reads all its rows.",
+        "Compare table checksums on all replicas, including groups, with the primary's at one snapshot. "
+        "Reads all rows, but does not block writes.",
         "CHECK REPLICAS",
         _GROUP,
         Right.OPERATE,
@@ -234,7 +232,7 @@ COMMANDS = (
     ),
     Command(
         "REPAIR REPLICA node [IN GROUP group]",
-        "Replace a node's replica by a copy of the primary's. It returns when the node follows again.",
+        "Rebuild a node's replica from the primary. Returns when replication has resumed.",
         "REPAIR REPLICA n3",
         _GROUP,
         Right.OPERATE,

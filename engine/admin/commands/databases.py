@@ -9,13 +9,13 @@ from ...access.rights import Right
 from ...sql.databases import CREATE_USAGE, DROP_USAGE
 from ..command import Command
 
-_GROUP = "The server"
+_GROUP = "Server"
 _EMBEDDED = "0A000"
 
 COMMANDS = (
     Command(
         CREATE_USAGE,
-        "Make another database of this server, with tables and files of its own.",
+        "Create another database on this server, with its own tables and files.",
         "CREATE DATABASE test_shop",
         _GROUP,
         Right.DEFINE,
@@ -24,7 +24,7 @@ COMMANDS = (
     ),
     Command(
         DROP_USAGE,
-        "Remove such a database and its files; `FORCE` hangs up on its clients. Its owner and superusers may.",
+        "Drop a database and its files; `FORCE` disconnects its clients. For its owner and superusers.",
         "DROP DATABASE test_shop",
         _GROUP,
         refused=_EMBEDDED,

@@ -10,7 +10,7 @@ from ..command import Command
 
 _SHARDING, _LOOKING, _LOCKS, _TRANSACTIONS, _STORAGE, _SETTINGS = (
     "Sharding",
-    "Looking",
+    "Inspection",
     "Locks",
     "Transactions",
     "Storage",
@@ -21,7 +21,7 @@ _CREATE = "CREATE TABLE name (column_definition [, …])"
 COMMANDS = (
     Command(
         f"{_CREATE} SHARD BY HASH (column [, …]) [SHARDS n]",
-        "Make a table whose rows are spread by a stable hash of their keys.",
+        "Create a table sharded by a stable hash of its key.",
         "CREATE TABLE by_hash (id BIGINT PRIMARY KEY, total DECIMAL(10, 2)) SHARD BY HASH (id) SHARDS 4",
         _SHARDING,
         Right.DEFINE,
@@ -29,7 +29,7 @@ COMMANDS = (
     ),
     Command(
         f"{_CREATE} SHARD BY CONSISTENT HASH (column [, …]) [SHARDS n]",
-        "The same, so that another number of shards would move few rows.",
+        "Create a hash-sharded table that moves few rows when its shard count changes.",
         "CREATE TABLE by_ring (id BIGINT, payload JSON) SHARD BY CONSISTENT HASH (id)",
         _SHARDING,
         Right.DEFINE,
@@ -37,7 +37,7 @@ COMMANDS = (
     ),
     Command(
         f"{_CREATE} SHARD BY RANGE (column [, …]) (VALUES LESS THAN (value [, …]) [, …] [, MAXVALUE])",
-        "Make a table whose shards hold ranges of keys, for conditions such as `BETWEEN`.",
+        "Create a table sharded by key range, for conditions such as `BETWEEN`.",
         "CREATE TABLE by_month (day DATE, visits INTEGER)"
         " SHARD BY RANGE (day) (VALUES LESS THAN ('2026-02-01'), MAXVALUE)",
         _SHARDING,
@@ -46,7 +46,7 @@ COMMANDS = (
     ),
     Command(
         f"{_CREATE} SHARD BY DIRECTORY (column) (SHARD n VALUES (value [, …]) [, …] [, DEFAULT SHARD n])",
-        "Make a table of which each shard holds the keys that are listed for it.",
+        "Create a table sharded by explicit lists of key values.",
         "CREATE TABLE by_country (country VARCHAR, name VARCHAR)"
         " SHARD BY DIRECTORY (country) (SHARD 0 VALUES ('de', 'at'), DEFAULT SHARD 1)",
         _SHARDING,
@@ -55,15 +55,15 @@ COMMANDS = (
     ),
     Command(
         f"{_CREATE} SHARD BY EVENLY [SHARDS n]",
-        "Make a table whose rows are spread evenly, without a key.",
-        "CREATE TABLE dealt (line VARCHAR) SHARD BY EVENLY",
+        "Create a table whose rows are spread evenly, without a shard key.",
+        "CREATE TABLE log_lines (line VARCHAR) SHARD BY EVENLY",
         _SHARDING,
         Right.DEFINE,
         name="CREATE TABLE SHARD BY EVENLY",
     ),
     Command(
         f"{_CREATE} REFERENCE",
-        "Make a table that is not split, for joins with every shard of the others.",
+        "Create an unsharded reference table that can be joined with any shard.",
         "CREATE TABLE countries (code VARCHAR PRIMARY KEY, name VARCHAR) REFERENCE",
         _SHARDING,
         Right.DEFINE,
@@ -71,7 +71,7 @@ COMMANDS = (
     ),
     Command(
         f"{_CREATE} COLOCATE WITH table",
-        "Make a table whose equal keys are on the same shards as those of another.",
+        "Create a table co-located with another: equal keys share a shard.",
         "CREATE TABLE lines (order_id BIGINT, line INTEGER) SHARD BY HASH (order_id) COLOCATE WITH orders",
         _SHARDING,
         Right.DEFINE,
@@ -79,33 +79,34 @@ COMMANDS = (
     ),
     Command(
         "EXPLAIN [ANALYZE] statement",
-        "How a statement is run: tier, shards, SQL of each part, reasons; with `ANALYZE` it is run, and what it cost.",
+        "Show a statement's plan: tier, shards, SQL of each part, and reasons. `ANALYZE` runs it and adds "
+        "costs.",
         "EXPLAIN SELECT count(*) FROM orders",
         _LOOKING,
     ),
     Command(
         "EXPLAIN ROUTE statement",
-        "The shards that a query or a change can touch, and why; nothing is run.",
+        "Show which shards a statement can touch and why, without running it.",
         "EXPLAIN ROUTE SELECT * FROM orders WHERE id = 42",
         _LOOKING,
     ),
     Command(
         "LOCK RESOURCE 'name' [SHARED | TTL 'time' [TOKEN token]] [NOWAIT | TIMEOUT 'time']",
-        "Take an advisory lock, a name that programs agree on. The session holds it until it"
-        " is given back; one with a time to live outlives the session, and has a token.",
+        "Acquire an advisory lock, held by the session until released. A lock with a TTL outlives the "
+        "session and has a token.",
         "LOCK RESOURCE 'nightly-import' TIMEOUT '5s'",
         _LOCKS,
     ),
     Command(
         "UNLOCK RESOURCE 'name' [TOKEN token]",
-        "Give an advisory lock back, once for each time that it was taken.",
+        "Release an advisory lock, once per acquisition.",
         "UNLOCK RESOURCE 'nightly-import'",
         _LOCKS,
         prepares=("LOCK RESOURCE 'nightly-import'",),
     ),
     Command(
         "LOCK [TABLE] table [, …] [IN mode MODE] [NOWAIT]",
-        "Lock the rows of tables on all their shards, to the end of the transaction, in one of PostgreSQL's modes.",
+        "Lock tables on all shards in a PostgreSQL lock mode until the transaction ends.",
         "LOCK TABLE orders IN SHARE MODE",
         _LOCKS,
         prepares=("BEGIN",),
@@ -119,48 +120,48 @@ COMMANDS = (
     ),
     Command(
         "COMMIT [AND CHAIN]",
-        "Commit the transaction on all shards, or on none.",
+        "Commit the transaction atomically on all shards.",
         "COMMIT",
         _TRANSACTIONS,
         prepares=("BEGIN",),
     ),
     Command(
         "ROLLBACK [TO SAVEPOINT name | AND CHAIN]",
-        "Undo the changes of the transaction, or those since a savepoint.",
+        "Roll back the transaction, or roll back to a savepoint.",
         "ROLLBACK",
         _TRANSACTIONS,
         prepares=("BEGIN",),
     ),
     Command(
         "SAVEPOINT name",
-        "Mark a point to which the transaction can be rolled back.",
+        "Define a savepoint in the transaction.",
         "SAVEPOINT before_import",
         _TRANSACTIONS,
         prepares=("BEGIN",),
     ),
     Command(
         "CHECKPOINT",
-        "Write what is committed into the shards' files, so that the next start has nothing to replay.",
+        "Write committed data to the shard files, so that the next start has no WAL to replay.",
         "CHECKPOINT",
         _STORAGE,
         Right.OPERATE,
     ),
     Command(
         "SET [SESSION | GLOBAL] name = value",
-        "Give a setting a value for this session, or for the whole process (`GLOBAL`, which needs OPERATE).",
+        "Change a setting for this session, or for the process (`GLOBAL`, requires OPERATE).",
         "SET lock_timeout = '5s'",
         _SETTINGS,
         name="SET",
     ),
     Command(
         "RESET name",
-        "Give a setting its default value.",
+        "Reset a setting to its default.",
         "RESET lock_timeout",
         _SETTINGS,
     ),
     Command(
         "SHOW setting",
-        "The value that a setting has in this session.",
+        "Show a setting's value in this session.",
         "SHOW lock_timeout",
         _SETTINGS,
         name="SHOW setting",

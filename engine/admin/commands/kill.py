@@ -7,7 +7,7 @@ from ...results.result import Result
 from ..activity import Activity
 from ..command import Call, Command
 
-_GROUP = "Stopping"
+_GROUP = "Cancellation"
 _UNKNOWN = "42704"
 
 
@@ -34,7 +34,7 @@ def _end_session(call: Call) -> Result:
 COMMANDS = (
     Command(
         "KILL QUERY 'id'",
-        "Cancel the statement that runs in a transaction or a session; what it has done is undone.",
+        "Cancel and roll back the running statement of a transaction or session.",
         "KILL QUERY 's7'",
         _GROUP,
         Right.OPERATE,
@@ -43,7 +43,7 @@ COMMANDS = (
     ),
     Command(
         "KILL TRANSACTION 'id'",
-        "Roll back a transaction, given by its id or that of its session; its session is told so.",
+        "Roll back a transaction, by transaction or session ID. Its session gets an error.",
         "KILL TRANSACTION 's7'",
         _GROUP,
         Right.OPERATE,
@@ -52,7 +52,7 @@ COMMANDS = (
     ),
     Command(
         "KILL SESSION 'session'",
-        "End a session: cancel what it runs, roll back its transaction, give up its locks, hang up on its client.",
+        "Terminate a session: cancel its statement, roll back, release its locks and disconnect.",
         "KILL SESSION 's7'",
         _GROUP,
         Right.OPERATE,
@@ -61,7 +61,7 @@ COMMANDS = (
     ),
     Command(
         "TERMINATE SESSION 'session'",
-        "The same as `KILL SESSION`.",
+        "Same as `KILL SESSION`.",
         "TERMINATE SESSION 's7'",
         _GROUP,
         Right.OPERATE,
@@ -70,7 +70,7 @@ COMMANDS = (
     ),
     Command(
         "CANCEL SESSION 'session'",
-        "Cancel the statement that a session runs; the session and its transaction go on as after any error.",
+        "Cancel a session's statement. The session and transaction continue as after any error.",
         "CANCEL SESSION 's7'",
         _GROUP,
         Right.OPERATE,

@@ -15,9 +15,9 @@ def _reset_statements(call: Call) -> Result:
 COMMANDS = (
     Command(
         "RESET STATEMENTS",
-        "Empty `SHOW STATEMENTS` on this node. The metrics for Prometheus go on.",
+        "Clear `SHOW STATEMENTS` on this node. Prometheus metrics are not reset.",
         "RESET STATEMENTS",
-        "Looking",
+        "Inspection",
         Right.OPERATE,
         _reset_statements,
     ),

@@ -20,7 +20,7 @@ COLUMNS = (
 )
 """Of what all of them give: a row for each task."""
 
-_GROUP = "Changing the sharding"
+_GROUP = "Resharding"
 _HOW = "[CHECK | NOWAIT]"
 _BY_RANGE = "CREATE TABLE {} (k INTEGER) SHARD BY RANGE (k) (VALUES LESS THAN (10), MAXVALUE)"
 
@@ -52,61 +52,61 @@ def _moving(notation: str, help_text: str, example: str, *prepares: str, refused
 
 def _steering(verb: str, help_text: str) -> Command:
     notation = f"{verb} TASK n" if verb == "WAIT FOR" else f"{verb} TASK n [NOWAIT]"
-    return _moving(notation, f"{help_text} Also for who owns its tables.", f"{verb} TASK 99", refused="42704")
+    return _moving(notation, f"{help_text} Also for the table owner.", f"{verb} TASK 99", refused="42704")
 
 
 COMMANDS = (
     _altering(
         "SHARD BY",
         "{SHARD BY … | SHARDS n | REFERENCE | COLOCATE WITH other | ON …} [AS NEW] [CASCADE] [REVERSIBLE FOR 'time']",
-        "Give a table another key, strategy, number of shards or other groups while it is in use; the clauses are those"
-        " of `CREATE TABLE`. `AS NEW` keeps columns and rows only, `CASCADE` takes co-located tables along. `CHECK`"
-        " only tells rows, bytes and time.",
+        "Change a table's shard key, strategy, shard count or groups online, using `CREATE TABLE` clauses. "
+        "`AS NEW` keeps only columns and rows, `CASCADE` includes co-located tables, and `CHECK` only "
+        "estimates rows, bytes and time.",
         "ALTER TABLE to_alter SHARD BY CONSISTENT HASH (k) SHARDS 2 REVERSIBLE FOR '0'",
         _BY_RANGE.format("to_alter"),
     ),
     _altering(
         "BOUND",
         "{ADD BOUND (value [, …]) | DROP BOUND (value [, …]) | MOVE BOUND (value [, …]) TO (value [, …])}",
-        "Give ranges a bound more, one less, or another one.",
+        "Add, drop or move a range bound.",
         "ALTER TABLE to_bound MOVE BOUND (10) TO (20)",
         _BY_RANGE.format("to_bound"),
     ),
     _altering(
         "VALUES",
         "{ADD | MOVE} VALUES (value [, …]) TO SHARD n",
-        "Have a directory keep values on a shard, which may be the one behind its last.",
+        "Assign directory values to a shard, or to a new one after the last.",
         "ALTER TABLE to_list ADD VALUES ('pt') TO SHARD 1",
         "CREATE TABLE to_list (k VARCHAR) SHARD BY DIRECTORY (k) (SHARD 0 VALUES ('de'))",
     ),
     _moving(
         f"SPLIT SHARD n OF table [AT (value [, …])] [TO {{node | GROUP name}}] {_HOW}",
-        "Cut a range at a key or in the middle of its rows, take values of a directory out of a shard, or give half of"
-        " a group's hash parts to another group.",
+        "Split a range at a key or its median, split values off a directory shard, or move half of a group's "
+        "hash parts to another group.",
         "SPLIT SHARD 1 OF to_split AT (30)",
         _BY_RANGE.format("to_split"),
     ),
     _moving(
         f"MERGE SHARDS n, m OF table {_HOW}",
-        "Give shard n all that shard m has: of ranges that touch, of a directory, or of two groups.",
+        "Merge shard m into shard n: adjacent ranges, directory shards or two groups.",
         "MERGE SHARDS 0, 1 OF to_merge CHECK",
         _BY_RANGE.format("to_merge"),
     ),
     _moving(
         f"MOVE SHARD n OF table TO {{node | GROUP name}} {_HOW}",
-        "Give what one group has of a table to another group, or to that of a node.",
+        "Move a group's shard of a table to another group, or to a node's group.",
         "MOVE SHARD 0 OF orders TO GROUP west",
         refused="55000",
     ),
     _moving(
         f"REBALANCE [table] {_HOW}",
-        "Share tables out evenly among the groups that are not drained, but for those that an `ON` clause has placed.",
+        "Spread tables evenly over the undrained groups, except tables placed with `ON`.",
         "REBALANCE CHECK",
     ),
-    _steering("WAIT FOR", "Wait until a task has switched."),
-    _steering("PAUSE", "Have a task copy nothing for now."),
-    _steering("RESUME", "Have it go on."),
-    _steering("CANCEL", "End a task that has not switched, and leave its tables as they are."),
-    _steering("CONFIRM", "Drop the old side of a task that has switched."),
-    _steering("REVERSE", "Switch back to the old side, which has all that was written since."),
+    _steering("WAIT FOR", "Wait until a task has switched to the new layout."),
+    _steering("PAUSE", "Pause a task's copying."),
+    _steering("RESUME", "Resume a paused task."),
+    _steering("CANCEL", "Cancel a task before its switch, leaving its tables unchanged."),
+    _steering("CONFIRM", "Drop the old layout after a task's switch."),
+    _steering("REVERSE", "Switch back to the old layout, keeping all writes made since."),
 )

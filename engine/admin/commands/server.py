@@ -8,14 +8,14 @@ from ...gateway.server import ServerControl
 from ...results.result import Result
 from ..command import Call, Command
 
-_GROUP = "The server"
+_GROUP = "Server"
 _EMBEDDED = "0A000"
 
 
 def _server(call: Call) -> ServerControl:
     if call.gateway.server is None:
         raise NotSupportedError(
-            f"{call.arguments.words[0]} is for a database that is served; this one is embedded in a program",
+            f"{call.arguments.words[0]} is not supported in an embedded database",
             hint="Start a server: duckraft serve PATH",
         )
     return call.gateway.server
@@ -44,7 +44,7 @@ def _shutdown(call: Call) -> Result:
 COMMANDS = (
     Command(
         "PAUSE",
-        "Let running statements finish, and hold new ones until `RESUME`.",
+        "Let running statements finish and queue new ones until `RESUME`.",
         "PAUSE",
         _GROUP,
         Right.OPERATE,
@@ -53,7 +53,7 @@ COMMANDS = (
     ),
     Command(
         "RESUME",
-        "Release the statements that `PAUSE` holds.",
+        "Run the statements queued by `PAUSE`.",
         "RESUME",
         _GROUP,
         Right.OPERATE,
@@ -62,7 +62,7 @@ COMMANDS = (
     ),
     Command(
         "RELOAD",
-        "Read the files that the server's options name again, such as certificates.",
+        "Reload files named in the server options, such as certificates.",
         "RELOAD",
         _GROUP,
         Right.OPERATE,
@@ -71,8 +71,8 @@ COMMANDS = (
     ),
     Command(
         "SHUTDOWN [WAIT_FOR_CLIENTS]",
-        "Stop the server: take no new clients, and let running statements finish, or wait"
-        " until all clients have left.",
+        "Stop the server: reject new clients, then wait for running statements or for all clients to "
+        "disconnect.",
         "SHUTDOWN WAIT_FOR_CLIENTS",
         _GROUP,
         Right.OPERATE,

@@ -37,10 +37,9 @@ def _row(shard: Placement) -> tuple[object, ...]:
 COMMANDS = (
     Command(
         "SHOW SHARD OF table FOR VALUES (value [, …])",
-        "Where a row with this shard key is, or would be; the values are those of the key's"
-        " columns, in order.",
+        "Show the shard for a shard key value. Give the values in key column order.",
         "SHOW SHARD OF orders FOR VALUES (42)",
-        "Looking",
+        "Inspection",
         run=_shard_of,
         columns=_COLUMNS,
     ),

@@ -11,7 +11,7 @@ from ...system_tables.lists import LISTS, OF_THIS_NODE
 from ...system_tables.shards import OF_SHARDS
 from ..command import Command
 
-GROUP = "Looking"
+GROUP = "Inspection"
 
 _TAIL = "[WHERE …] [ORDER BY …] [LIMIT …]"
 
@@ -85,5 +85,5 @@ _UNSHOWN = frozenset({"databases", "cluster_settings", "definitions"})
 """What SHOW calls otherwise: SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is short, and `.dump` prints definitions."""
 COMMANDS = (
     *(_command(name, name, table.help) for name, table in TABLES.items() if name not in _UNSHOWN),
-    *(_command(word, table, f"The same as `SHOW {table.upper()}`.") for word, table in BY_NAMES.items()),
+    *(_command(word, table, f"Same as `SHOW {table.upper()}`.") for word, table in BY_NAMES.items()),
 )

@@ -31,8 +31,8 @@ def _promote(call: Call) -> Result:
 COMMANDS = (
     Command(
         "PROMOTE [NOWAIT]",
-        "Have a [standby](standby.md) apply what its source's archive has, unless it is not to wait for that, and"
-        " take changes. For superusers.",
+        "Make a [standby](backups.md) writable, after applying the rest of the archive unless `NOWAIT` is "
+        "given. For superusers.",
         "PROMOTE",
         "Backups",
         run=_promote,

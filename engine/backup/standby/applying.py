@@ -55,8 +55,9 @@ def check_can_follow(catalog: Catalog) -> None:
     if catalog.grouped:
         name = next(iter(catalog.grouped.values())).table.name
         raise NotSupportedError(
-            f'a standby cannot follow a database with tables over groups of nodes, such as "{name}"',
-            hint="Move these tables into the source's home database, and make a new standby behind its next backup.",
+            f'a standby cannot follow a database with distributed tables, such as "{name}"',
+            hint="Move these tables to the source's metadata group (home), then create a new standby after its "
+            "next backup.",
         )
 
 
@@ -182,7 +183,7 @@ class Applier:
         """Raise errors.Error unless all is as this applier has left it: its node may have been a replica meanwhile."""
         self._check()
         if self._gateway.catalog.standby != self._source:
-            raise SerializationError("another node has followed the source meanwhile")
+            raise SerializationError("another node applied the source's WAL concurrently")
 
     # Commits
 
@@ -302,8 +303,8 @@ class Applier:
                     locks.acquire(transaction.id, rows_of(table, number), Mode.EXCLUSIVE, timeout_s=_LOCK_S)
             except LockTimeoutError:
                 raise LockTimeoutError(
-                    f'a transaction keeps the rows of "{table.name}" as they are',
-                    hint="The standby goes on when it has ended. SHOW LOCKS tells which it is.",
+                    f'a transaction holds a lock on the rows of "{table.name}"',
+                    hint="The standby resumes when that transaction ends. See SHOW LOCKS.",
                 ) from None
 
 
@@ -341,6 +342,6 @@ def catalog_in(change: CatalogChange) -> Catalog:
         return decode(change.data)
     except ValueError as error:
         raise LogDamagedError(
-            f"the catalog at position {change.position} of the source's log cannot be read: {error}",
+            f"could not read the catalog at position {change.position} of the source's WAL: {error}",
             hint="A later version of duckraft may have written it. Upgrade a standby before its source.",
         ) from None

@@ -30,9 +30,9 @@ class _PendingError(OperationalError):
 
     def __init__(self) -> None:
         super().__init__(
-            "the source was changing a table's definition when its archive ended",
+            "the source's archive ends in the middle of a schema change",
             sqlstate="55006",
-            hint="Try again in a moment. If the source is gone, restore it without following.",
+            hint="Try again shortly. If the source no longer exists, restore without --follow.",
             retryable=True,
         )
 

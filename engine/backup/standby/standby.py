@@ -47,7 +47,7 @@ REST_US = 60_000_000
 AGAIN_S = 1.0
 _STEP_S = 0.02
 _CLOSE_S = 1.0
-_NEW_STANDBY = "Make a new standby with duckraft restore --follow."
+_NEW_STANDBY = "Create a new standby with duckraft restore --follow."
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +105,7 @@ class Standby:
             settle(self._gateway)
             status = self.status()
             if status is None:
-                raise InternalError("a standby is promoted by one at a time")
+                raise InternalError("standby was promoted concurrently")
             interruption.decide()
             # In a context of its own: neither does a cancel stop it, nor does the user own what comes back.
             contextvars.Context().run(_take_over, self._gateway)
@@ -133,10 +133,12 @@ class Standby:
             time.sleep(_STEP_S)
         if (trouble := last.error or self._astray) is not None:
             raise OperationalError(
-                f"the standby is not promoted, as it may lack changes of its source: {trouble.message}",
+                "could not promote the standby because it may be missing changes from its source: "
+                f"{trouble.message}",
                 sqlstate=trouble.sqlstate,
                 detail=trouble.hint,
-                hint="Mend that and send it again, or send PROMOTE NOWAIT to go on with what the standby has.",
+                hint="Fix the problem and retry, or run PROMOTE NOWAIT to promote with the data that the standby "
+                "has.",
             )
 
     def _check(self) -> None:
@@ -150,7 +152,7 @@ class Standby:
             raise OperationalError(
                 "this node is not the primary of the standby",
                 sqlstate="57P03",
-                hint="Nothing was changed. Send it again.",
+                hint="Nothing was changed. Retry the statement.",
                 retryable=True,
             )
 
@@ -181,7 +183,7 @@ class Standby:
             self._stop_reading()
             is_new = self._last.error is None or self._last.error.message != failure.message
             if is_new and self._is_primary() and self._gateway.catalog.standby and not self._is_closed:
-                log.warning("the standby cannot follow: %s", failure.message, exc_info=failure is not error)
+                log.warning("standby replay failed: %s", failure.message, exc_info=failure is not error)
             return _Round(begun_at, failure)
         return _Round(begun_at)
 
@@ -220,9 +222,7 @@ def _read(changes: Changes, applier: Applier) -> Iterator[Change]:
     except Error as error:
         applier.finish()
         if isinstance(error, LogDamagedError):
-            error.hint = (
-                f"Unless that part of the log can be put back, it can follow no further. {_NEW_STANDBY}"
-            )
+            error.hint = f"Replay cannot continue unless that part of the WAL is restored. {_NEW_STANDBY}"
         raise
 
 
@@ -232,13 +232,13 @@ def _astray(timeline: Timeline, own: str) -> Error | None:
     where = f'the archive "{timeline.objects.location}"'
     if timeline.name not in names:
         return OperationalError(
-            f"{where} has no timeline {timeline.name} any more", sqlstate="58P01", hint=_NEW_STANDBY
+            f"{where} no longer contains timeline {timeline.name}", sqlstate="58P01", hint=_NEW_STANDBY
         )
     if names[-1] != timeline.name:
         return OperationalError(
-            f"{where} has the timeline {names[-1]}, which is newer than the one that is followed",
+            f"{where} contains timeline {names[-1]}, which is newer than the one that the standby follows",
             sqlstate="55000",
-            hint=f"The source has set its archive anew, or another database has taken its place. {_NEW_STANDBY}",
+            hint=f"The source reconfigured its archive, or another database replaced it. {_NEW_STANDBY}",
         )
     return None
 

@@ -109,9 +109,9 @@ class Copy:
             if table is None:
                 text = positions.position_text(self._timeline.name, self.start)
                 raise ProgrammingError(
-                    f"there is no table {shown_name(*key)} at the position '{text}'",
+                    f"table {shown_name(*key)} does not exist at position '{text}'",
                     sqlstate="42P01",
-                    hint="Begin with SUBSCRIBE TO … WITH SNAPSHOT.",
+                    hint="Start with SUBSCRIBE TO … WITH SNAPSHOT.",
                 )
         self._subscriber.check_past(decoder.catalog)
         return [table for table in decoder.tables if table is not None]
@@ -126,17 +126,17 @@ def check_timeline(gateway: Gateway, timeline: Timeline) -> None:
     """Raise OperationalError if nothing more will come into a timeline."""
     if gateway.catalog.archive.timeline != timeline.name:
         raise OperationalError(
-            "the archive was turned off, or has begun another timeline",
+            "the archive was disabled or has started a new timeline",
             sqlstate="55000",
-            hint="With an archive, begin anew by SUBSCRIBE TO … WITH SNAPSHOT.",
+            hint="Once an archive is configured, start over with SUBSCRIBE TO … WITH SNAPSHOT.",
         )
 
 
 def over_groups(key: Key) -> NotSupportedError:
     """That a table cannot be followed, since groups have its rows."""
     return NotSupportedError(
-        f"SUBSCRIBE cannot follow table {shown_name(*key)}: it is over groups, which have logs of their own",
-        hint="Only tables that every node has can be followed.",
+        f"SUBSCRIBE is not supported on distributed table {shown_name(*key)}",
+        hint="Each replication group has its own log. Subscribe only to tables that are stored on every node.",
     )
 
 

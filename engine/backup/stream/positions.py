@@ -7,7 +7,7 @@ import re
 from ...errors import OperationalError, ProgrammingError
 
 _POSITION = re.compile(r"(\d{8}T\d+-[0-9a-f]+)/(\d{16,20})")
-_ANEW = "Begin anew with SUBSCRIBE TO … WITH SNAPSHOT."
+_ANEW = "Start over with SUBSCRIBE TO … WITH SNAPSHOT."
 
 
 def position_text(timeline: str, position: int) -> str:
@@ -20,15 +20,16 @@ def parse_position(text: str, timeline: str) -> int:
     found = _POSITION.fullmatch(text)
     if found is None:
         raise ProgrammingError(
-            f"{text[:80]!r} is no position",
+            f"invalid position {text[:80]!r}",
             sqlstate="22023",
-            hint="Take the _position of a row that SUBSCRIBE gave.",
+            hint="Use the _position of a row returned by SUBSCRIBE.",
         )
     if found[1] != timeline:
         raise ProgrammingError(
-            f"the position '{text}' is of another history: the database writes the timeline {timeline}",
+            f"position '{text}' does not belong to the current timeline {timeline}",
             sqlstate="22023",
-            detail="It is of another database, or from before this one was restored or got its archive.",
+            detail="The position is from another database, or from before this one was restored or its archive was "
+            "set.",
             hint=_ANEW,
         )
     return int(found[2])
@@ -37,14 +38,12 @@ def parse_position(text: str, timeline: str) -> int:
 def expired(text: str) -> OperationalError:
     """That no base backup leads to a position any more."""
     return OperationalError(
-        f"the position '{text}' has expired: the archive has no base backup from before it",
+        f"position '{text}' has expired: the archive has no earlier base backup",
         sqlstate="72000",
-        hint=f"{_ANEW} SHOW BACKUPS tells how far the archive goes back.",
+        hint=f"{_ANEW} SHOW BACKUPS lists the recovery windows.",
     )
 
 
 def ahead(text: str) -> ProgrammingError:
     """That the log does not go so far."""
-    return ProgrammingError(
-        f"the position '{text}' is behind the end of the archive", sqlstate="22023", hint=_ANEW
-    )
+    return ProgrammingError(f"position '{text}' is past the end of the archive", sqlstate="22023", hint=_ANEW)

@@ -59,7 +59,7 @@ class Subscriber:
         rules = then.access.with_roles_of(self.gateway.access.rules)
         if not rules.may_on(role, (RELATION, *key), TableRight.SELECT):
             raise ProgrammingError(
-                f"permission denied for table {'.'.join(key)} as it was at that position",
+                f"permission denied for table {'.'.join(key)} as of that position",
                 sqlstate="42501",
-                hint="Begin behind the GRANT, as by SUBSCRIBE TO … WITH SNAPSHOT.",
+                hint="Start after the GRANT, for example with SUBSCRIBE TO … WITH SNAPSHOT.",
             )

@@ -27,8 +27,8 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     gateway = context.gateway
     if context.client.protocol not in (EMBEDDED, "lines") and not context.client.node:
         raise NotSupportedError(
-            "SUBSCRIBE needs the line protocol",
-            hint="Connect by the shell `duckraft`, or by `duckraft.connect()`.",
+            "SUBSCRIBE requires the line protocol",
+            hint="Connect with the `duckraft` shell or `duckraft.connect()`.",
         )
     if statement.object_kind == "POSITION":
         archiver = gateway.shared(Archiver)
@@ -42,7 +42,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     forwarding.catch_up(context)
     keys = [_key(context, name, is_past=asked.position is not None) for name in asked.names]
     if len(set(keys)) < len(keys):
-        raise ProgrammingError("SUBSCRIBE names a table twice", sqlstate="42712")
+        raise ProgrammingError("table specified more than once in SUBSCRIBE", sqlstate="42712")
     subscriber = Subscriber(gateway, context.client, keys)
     subscriber.check()
     timeline = gateway.shared(Archiver).timeline()
@@ -77,7 +77,7 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
 
 def _no_table(name: tuple[str, ...]) -> ProgrammingError:
     return ProgrammingError(
-        f"the database has no table {written(name)}",
+        f"table {written(name)} does not exist",
         sqlstate="42P01",
-        hint="Views, temporary and attached tables cannot be followed. SHOW TABLES lists the tables.",
+        hint="SUBSCRIBE does not support views, temporary tables or attached tables. SHOW TABLES lists the tables.",
     )

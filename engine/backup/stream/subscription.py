@@ -53,9 +53,9 @@ class Places:
         """While one is. Raises OperationalError."""
         if not self._free.acquire(blocking=False):
             raise OperationalError(
-                f"there are {MOST} subscriptions already, and each has a copy of the database",
+                f"too many subscriptions: the limit is {MOST}, because each keeps a copy of the database",
                 sqlstate="53400",
-                hint="Follow several tables by one subscription, or connect to another node.",
+                hint="Use one subscription for several tables, or connect to another node.",
                 retryable=True,
             )
         try:
@@ -125,9 +125,9 @@ class Subscription:
         """All rows up to the end, which only one with UNTIL has."""
         if self._until is None:
             raise ProgrammingError(
-                "this subscription has no last row",
+                "cannot fetch all rows of an unbounded subscription",
                 sqlstate="55000",
-                hint="Fetch its rows as they come, or end it by UNTIL NOW.",
+                hint="Fetch rows as they arrive, or use UNTIL NOW.",
             )
         return [row for rows in iter(lambda: self.fetchmany(BATCH_ROWS), []) for row in rows]
 
@@ -281,8 +281,9 @@ class Subscription:
             if is_gone
             else f"the columns or the key of table {name} have changed",
             sqlstate="42P01" if is_gone else "42P16",
-            detail=f"{GOES_ON}'{text}'. All before it was told, but no rows that changed together with it.",
-            hint=f"Go on by SUBSCRIBE TO … FROM '{text}', WITH SNAPSHOT if these may matter.",
+            detail=f"{GOES_ON}'{text}'. All earlier changes were delivered, but not the rows modified together with "
+            "it.",
+            hint=f"Resume with SUBSCRIBE TO … FROM '{text}'. Add WITH SNAPSHOT if you need those rows.",
         )
 
     def _check(self) -> None:
@@ -293,7 +294,7 @@ class Subscription:
     def _check_open(self) -> None:
         if self._is_closed:
             raise QueryCanceledError(
-                "the subscription was ended with its session", sqlstate="57P01"
+                "subscription canceled because its session ended", sqlstate="57P01"
             ) from None
 
     def _wake(self) -> None:

@@ -102,9 +102,9 @@ def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
     """is_own: whether no other table has had the name since."""
     if (RELATION, *folded(name)) in gateway.catalog.objects():
         raise ProgrammingError(
-            f'"{shown(name)}" already exists, and a restore overwrites nothing',
+            f'cannot restore "{shown(name)}": it already exists',
             sqlstate="42P07",
-            hint=f"Give it a name that is free: RESTORE TABLE … AS {quote_identifier(f'{name[1]}_before')}",
+            hint=f"Use another name: RESTORE TABLE … AS {quote_identifier(f'{name[1]}_before')}",
         )
     # A view whose table is gone would read this one with its owner's rights, for whoever may read the view.
     for one in () if is_own else gateway.catalog.definitions:
@@ -113,22 +113,22 @@ def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
             raise ProgrammingError(
                 f'the name "{name[1]}" is used in the {one.kind.lower()} "{one.name}"',
                 sqlstate="42P07",
-                hint="Restore the table under another name, and rename it then.",
+                hint="Restore the table under another name, then rename it.",
             )
 
 
 def _find(past: Gateway, table: Name) -> Table:
     if folded(table) in past.catalog.grouped:
         raise NotSupportedError(
-            f'"{shown(table)}" was a table over groups, which RESTORE TABLE does not bring back',
-            hint="`duckraft restore` restores the whole database in another place.",
+            f'RESTORE TABLE is not supported for distributed table "{shown(table)}"',
+            hint="Use `duckraft restore` to restore the whole database to another location.",
         )
     found = past.catalog.table(*table)
     if found is None:
         raise ProgrammingError(
-            f'there was no table "{shown(table)}" at that moment',
+            f'table "{shown(table)}" did not exist at that point in time',
             sqlstate="42P01",
-            hint="SHOW COMMITS OF table tells when it was made or dropped.",
+            hint="SHOW COMMITS OF table shows when it was created or dropped.",
         )
     return found
 
@@ -145,7 +145,9 @@ def _attempt(session: OwnSession, former: FormerTable, plan: Plan, name: Name, l
                 session.execute(addition.sql).close()
             except (IntegrityError, NotSupportedError, ProgrammingError) as error:
                 why = (
-                    "rows refer to some that are gone" if isinstance(error, IntegrityError) else error.message
+                    "some referenced rows no longer exist"
+                    if isinstance(error, IntegrityError)
+                    else error.message
                 )
                 plan.additions.remove(addition)
                 plan.notices.append(addition.left_out(why))
@@ -162,7 +164,7 @@ def _define(session: OwnSession, sql: str) -> None:
         session.execute(sql).close()
     except Error as error:
         error.position = None
-        error.detail = f"Nothing was restored. The statement that has failed: {sql}"
+        error.detail = f"Nothing was restored. Failed statement: {sql}"
         raise
 
 
@@ -172,9 +174,9 @@ def _load(session: OwnSession, load: Load, name: Name) -> int:
     except (DataError, IntegrityError) as error:
         log.warning('the rows of "%s" cannot be restored: %s', shown(name), error.message)
         raise type(error)(
-            f'the former rows of "{shown(name)}" do not fit its former definition any more',
+            f'the restored rows of "{shown(name)}" no longer satisfy its restored definition',
             sqlstate=error.sqlstate,
-            hint="A macro that it calls may have changed since. The server's log has the row.",
+            hint="A macro that the table calls may have changed. See the server log for the row.",
         ) from None
 
 

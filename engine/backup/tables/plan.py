@@ -30,7 +30,7 @@ class Addition:
 
     def left_out(self, why: str) -> Notice:
         """That it was not run."""
-        return _warning(f"{self.what} was left out: {why}", self.sql)
+        return _warning(f"{self.what} was not restored: {why}", self.sql)
 
 
 class Plan:
@@ -83,9 +83,7 @@ class Plan:
             name = self._name[0], self._free(kept.name, lambda _: False)
             if kept.owner != self._former.table.key:
                 self.notices.append(
-                    _warning(
-                        f'the sequence "{kept.name}" has begun anew, so the table draws from "{name[1]}"'
-                    )
+                    _warning(f'sequence "{kept.name}" was restarted, so the table uses "{name[1]}" instead')
                 )
         self._taken.add(folded(name))
         self._need_schema(name[0])
@@ -120,13 +118,13 @@ class Plan:
         if has.owner != had.owner:
             owner = names[had.owner]
             self.notices.append(
-                _warning(f'the table belongs to the superusers: "{owner}" has ceased to own it')
+                _warning(f'the table is owned by the superusers because "{owner}" no longer owns it')
             )
         if lost := [
             names.get(role, role) for role, rights in had.grants.items() if has.grants.get(role) != rights
         ]:
             self.notices.append(
-                _warning(f"rights that were lost since are not given back: to {', '.join(lost)}")
+                _warning(f"privileges lost since then were not restored for {', '.join(lost)}")
             )
 
     def _add_keys(self) -> None:
@@ -135,7 +133,7 @@ class Plan:
         for one in () if self._is_copy else self._former.referring:
             if self._gateway.catalog.table(one.schema, one.name) is not None:
                 what = f'a foreign key of "{shown((one.schema, one.name))}"'
-                self.notices.append(Addition(what, one.sql).left_out("no other table is changed"))
+                self.notices.append(Addition(what, one.sql).left_out("other tables are not modified"))
 
     def _add_triggers(self) -> None:
         there = {role.identity for role in self._gateway.catalog.access.roles.values()}
@@ -144,13 +142,13 @@ class Plan:
             target: Object = (TRIGGER, *trigger.definition.key[1:])
             rights = Rights.on(target, self._former.catalog.access)
             if rights.owner and rights.owner not in there:  # Without one it would run as a superuser.
-                self.notices.append(addition.left_out("its owner is gone"))
+                self.notices.append(addition.left_out("its owner no longer exists"))
             elif self._add(addition):
                 self.rights[target] = rights
 
     def _add(self, addition: Addition) -> bool:
         if self._is_copy:
-            self.notices.append(addition.left_out("the table has another name"))
+            self.notices.append(addition.left_out("the table has a different name"))
         else:
             self.additions.append(addition)
         return not self._is_copy

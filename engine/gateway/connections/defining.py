@@ -66,7 +66,7 @@ class Defining:
     def _undo(self) -> Undo:
         undo = self._transactions.shared.definitions
         if undo is None:
-            raise InternalError("definitions were changed in a transaction, with no way back")
+            raise InternalError("DDL ran in a transaction without rollback state")
         return undo
 
     def keep_as_they_are(self, transaction: Transaction) -> None:
@@ -114,7 +114,7 @@ class Defining:
         is_affected: tells by their names the tables whose deferred keys have to be checked now.
         """
         own = self._transactions
-        transaction.check_may_write("changes of definitions")
+        transaction.check_may_write("DDL")
         if own.shared.locks.held(transaction.id).get(CATALOG) is not Mode.EXCLUSIVE:
             self.have_alone(transaction)
             self._acquire(transaction, DEFINITIONS, Mode.EXCLUSIVE)

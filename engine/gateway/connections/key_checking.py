@@ -83,7 +83,7 @@ class KeyChecking:
         """What locks are taken for."""
         transactions = self._transactions
         if transactions.current is None:
-            raise InternalError("keys are checked in no transaction")
+            raise InternalError("key check outside a transaction")
         return Locking(transactions.shared, transactions.current, transactions.lock_timeout_s)
 
     def check(self, checks: Iterable[Check]) -> None:

@@ -302,6 +302,7 @@ def _columns_of(table: Table) -> str:
 
 def _not_carried(table: Table) -> NotSupportedError:
     return NotSupportedError(
-        f'"{table.name}" has been changed in this transaction and has values that do not travel between connections',
-        hint="Read it before the transaction changes it, or after COMMIT.",
+        f'cannot read "{table.name}" after writing to it in this transaction: it has values that cannot be '
+        "transferred between connections",
+        hint="Read the table before writing to it, or after COMMIT.",
     )

@@ -68,7 +68,7 @@ class Preparing:
                 own.atomic([head.home]) as homes,
             ):
                 if prepared.is_lost:
-                    raise SerializationError("the transaction was lost: another node has become the primary")
+                    raise SerializationError("transaction aborted: another node has become the primary")
                 keeping.is_counted = False
                 keeping.modes = {*head.modes, stored.ON_MOST_NODES}
                 changed = [writer for writer in writers if writer.changed]

@@ -71,5 +71,5 @@ class Savepoints:
         raise ProgrammingError(
             f'savepoint "{name}" does not exist',
             sqlstate="3B001",
-            hint="ROLLBACK ends the whole transaction.",
+            hint="Use ROLLBACK to end the whole transaction.",
         )

@@ -105,8 +105,8 @@ class SessionSnapshots:
             if transaction.read_only and shared.cluster_log is not None and transaction.snapshot != before:
                 # A replica does not note which tables it changes.
                 raise SerializationError(
-                    "the transaction cannot go back to its savepoint: others have committed since it began",
-                    hint="Run the transaction again from its beginning.",
+                    "could not roll back to savepoint because of concurrent commits",
+                    hint="Retry the transaction.",
                 )
             # These first: who has just committed is among them until its changes are noted.
             others = [one for one in list(shared.active.values()) if one is not transaction]

@@ -105,10 +105,11 @@ class TransactionLimits:
     def revoke(self, transaction: Transaction) -> None:
         """End a transaction whose revocable read locks have kept a writer waiting. May be called from any thread."""
         error = QueryCanceledError(
-            "the transaction was rolled back: its reads kept a write or a schema change waiting too long",
+            "transaction aborted: its reads blocked a write or a schema change for too long",
             sqlstate="40001",
-            detail="Its user has no privilege to write what it has read.",
-            hint="Send ROLLBACK, then retry. REPEATABLE READ blocks only schema changes, READ COMMITTED nothing.",
+            detail="The user has no privilege to write the data that the transaction read.",
+            hint="Run ROLLBACK, then retry. REPEATABLE READ blocks only schema changes; READ COMMITTED blocks "
+            "nothing.",
             retryable=True,
         )
         self.end(transaction, error)
@@ -179,7 +180,7 @@ def _too_long() -> QueryCanceledError:
     return QueryCanceledError(
         "the transaction was rolled back due to transaction_timeout",
         sqlstate="25P04",
-        hint="Send ROLLBACK, then begin again; or SET transaction_timeout to a longer time.",
+        hint="Run ROLLBACK, then retry the transaction, or increase transaction_timeout.",
     )
 
 
@@ -187,5 +188,5 @@ def _idle() -> QueryCanceledError:
     return QueryCanceledError(
         "the transaction was rolled back due to idle_in_transaction_session_timeout",
         sqlstate="25P03",
-        hint="Send ROLLBACK, then begin again; or SET idle_in_transaction_session_timeout to a longer time.",
+        hint="Run ROLLBACK, then retry the transaction, or increase idle_in_transaction_session_timeout.",
     )

@@ -209,7 +209,7 @@ class SessionTransactions:
             raise self.current.failure
         if self.current is not None and self.current.state is not State.ACTIVE:
             raise OperationalError(
-                _TRANSACTION_FAILED, sqlstate="25P02", hint="Send ROLLBACK, then begin again."
+                _TRANSACTION_FAILED, sqlstate="25P02", hint="Run ROLLBACK, then retry the transaction."
             )
 
     @property
@@ -220,7 +220,7 @@ class SessionTransactions:
     def _open(self) -> Transaction:
         """The transaction in which a statement runs that needs one."""
         if self.current is None:
-            raise InternalError("a statement that needs a transaction runs in none")
+            raise InternalError("statement requires a transaction, but none is open")
         return self.current
 
     def lock(self, targets: Iterable[WriteTarget]) -> None:
@@ -330,7 +330,7 @@ class SessionTransactions:
         invariant(self.explicit is None, "a transaction changes definitions by way of `definitions`")
         transaction = self.shared.begin(self.session, read_only=self.default_read_only, implicit=True)
         try:
-            transaction.check_may_write("changes of definitions")
+            transaction.check_may_write("DDL")
             self.definitions.have_alone(transaction)
             self.check_layout()
             yield

@@ -76,7 +76,7 @@ def _inside(value: str, kind: str, depth: int, convert: _Convert) -> str:
         return f"CAST({converted} AS {kind})" if length and convert is arriving else converted
     found = _NESTED.fullmatch(kind)
     if found is None:
-        raise ValueError(f"no UNION can be in {kind}")
+        raise ValueError(f"{kind} cannot contain a UNION")
     if found.group(1) == "MAP":
         key, item = _split(found.group(2))
         pair = f"STRUCT(key {key}, value {item})[]"

@@ -25,7 +25,7 @@ _PARQUET = b"PAR1"
 _NO_TEXTS = (
     (b"PK\x03\x04", "an Excel workbook or another ZIP archive", "Save its sheet as CSV."),
     (b"\xd0\xcf\x11\xe0", "an old Excel workbook", "Save its sheet as CSV."),
-    (_PARQUET, "a Parquet file", "COPY … (FORMAT parquet) and read_parquet read it."),
+    (_PARQUET, "a Parquet file", "Read it with COPY … (FORMAT parquet) or read_parquet."),
 )
 """What files begin with that people take for texts."""
 
@@ -47,7 +47,7 @@ def needs_copy(sample: Sample, encoding: str | None, *, is_json: bool, skips: bo
     found = looks_like(sample.head)
     if encoding is None and found.startswith(("utf-16", "utf-32")):
         name = Path(sample.path).name
-        raise refusal(name, found, f"Say so by the option encoding = '{found}', or save the file as UTF-8.")
+        raise refusal(name, found, f"Specify encoding = '{found}', or save the file as UTF-8.")
     if encoding not in (None, UTF_8, "iso8859-1") or (is_json and encoding == "iso8859-1"):
         return True
     last = (sample.later or (sample.head,))[-1]
@@ -124,9 +124,7 @@ def _recoded(decoder: codecs.IncrementalDecoder, piece: bytes, path: Path) -> by
     try:
         return decoder.decode(piece, final=not piece).encode()
     except UnicodeDecodeError as error:
-        message = (
-            f"{path.name} is not in the encoding that was given, {shown(error.encoding)}: {error.reason}"
-        )
+        message = f"{path.name} is not in the specified encoding {shown(error.encoding)}: {error.reason}"
         raise DataError(message, sqlstate="22021") from None
 
 

@@ -95,7 +95,7 @@ def _doubts(grid: Grid, file: str, reading: Reading) -> Iterator[_Judge]:
             yield partial(_title_for_header, file, grid)
     filled = [column.name for column in reading.filled]
     if is_other_order(grid.rows[0], filled):
-        hint = "COPY … (BY NAME) and INSERT … BY NAME go by the names."
+        hint = "Use COPY … (BY NAME) or INSERT … BY NAME to match columns by name."
         yield lambda _, __: other_order(file, grid.rows[0], filled, hint)
     types = [column.type for column in reading.filled] if reading.has_types else []
     if (
@@ -147,8 +147,9 @@ def _values(grid: Grid, at: int) -> list[str]:
 def _title_passed_over(file: str, above: Sequence[str], _: Sequence[Column], __: Sequence[Row]) -> Notice:
     many = f"the first {len(above)} lines are" if len(above) > 1 else "the first line is"
     return Notice(
-        f'{file}: {many} passed over ("{above[0].strip()[:_TITLE_CHARACTERS]}"), as the header seems to be below',
-        hint=f"The option skip = {len(above)} settles it.",
+        f'{file}: {many} skipped ("{above[0].strip()[:_TITLE_CHARACTERS]}") because the header appears to be '
+        "further down",
+        hint=f"Specify skip = {len(above)} to confirm this.",
     )
 
 
@@ -172,18 +173,18 @@ def _title_for_header(file: str, grid: Grid, columns: Sequence[Column], _: Seque
         return None
     skipped = 1 + next(at for at, row in enumerate(grid.rows[1:]) if any(row))
     return Notice(
-        f'{file}: the first line is read as the header, so that a column is called "{title}",'
-        " and the line below it, which looks like the header, is read as a row",
-        hint=f"The option skip = {skipped} begins with the line below.",
+        f'{file}: the first line is read as the header, giving a column named "{title}", but the second line '
+        "looks like the header and is read as a row",
+        hint=f"Specify skip = {skipped} to start at the second line.",
         severity="WARNING",
     )
 
 
 def _one_column(file: str, grid: Grid) -> Notice:
     return Notice(
-        f"{file}: each line is read as one value, though most have {grid.width} parted by {grid.delimiter!r};"
-        f' this one has not: "{(grid.odd or "").strip()[:_TITLE_CHARACTERS]}"',
-        hint=f"Take that line out, or give the options delim = '{grid.delimiter}' and null_padding = true.",
+        f"{file}: each line is read as one value, although most have {grid.width} fields separated by "
+        f'''{grid.delimiter!r}; this line does not: "{(grid.odd or "").strip()[:_TITLE_CHARACTERS]}"''',
+        hint=f"Remove that line, or specify delim = '{grid.delimiter}' and null_padding = true.",
         severity="WARNING",
     )
 
@@ -202,9 +203,9 @@ def _first_row_lost(
     if rows and list(rows[0]) == first:
         return None
     return Notice(
-        f"{file}: the first line ({', '.join(first)[:_TITLE_CHARACTERS]}) is taken for a header, though it names no"
-        " column of the table",
-        hint="The option header = true settles it, header = false reads it as a row.",
+        f"{file}: the first line ({', '.join(first)[:_TITLE_CHARACTERS]}) is read as a header, although it "
+        "names no column of the table",
+        hint="Specify header = true to confirm this, or header = false to read it as a row.",
     )
 
 
@@ -220,8 +221,8 @@ def is_other_order(header: Sequence[str], filled: Sequence[str]) -> bool:
 def other_order(what: str, header: Sequence[str], filled: Sequence[str], hint: str) -> Notice:
     """That the columns of a table get the values of others. what: has the header."""
     return Notice(
-        f"{what}: the header names the columns in another order ({', '.join(header)})"
-        f" than they are filled in ({', '.join(filled)})",
+        f"{what}: the column order in the header ({', '.join(header)}) differs from the target columns ("
+        f"{', '.join(filled)})",
         hint=hint,
         severity="WARNING",
     )
@@ -274,7 +275,8 @@ def _day_or_month(
         return Notice(
             f'column "{columns[at].name}": {text.strip()} is read with the {taken} first, as {value.isoformat()[:10]};'
             f" all its dates could have the {' or the '.join(others)} first",
-            hint=f"The option {option} = {taken_format} settles it, {' or '.join(formats)} reads it the other way.",
+            hint=f"Specify {option} = {taken_format} to confirm this, or {' or '.join(formats)} to read it the "
+            "other way.",
         )
     return None
 
@@ -312,9 +314,10 @@ def _point(at: int, text: str, columns: Sequence[Column], _: Sequence[Row]) -> N
         return None
     text = text.strip()
     return Notice(
-        f'column "{columns[at].name}": the point in {text} is read as the decimal separator, not as one of thousands',
-        hint="The option decimal_separator = '.' settles it;"
-        f" decimal_separator = ',' with thousands = '.' reads {text.replace('.', '')}.",
+        f'column "{columns[at].name}": the point in {text} is read as the decimal separator, not as a '
+        "thousands separator",
+        hint="Specify decimal_separator = '.' to confirm this, or decimal_separator = ',' and thousands = '.' to "
+        f"read {text.replace('.', '')}.",
     )
 
 
@@ -331,8 +334,9 @@ def _rounded(at: int, text: str, columns: Sequence[Column], _: Sequence[Row]) ->
     if column.type not in ("DOUBLE", "FLOAT"):
         return None
     return Notice(
-        f'column "{column.name}" is read as {column.type}, which does not have all digits of {text}',
-        hint="Give the column another type: the table's, or by the option columns of read_json, types of read_csv.",
+        f'column "{column.name}" is read as {column.type}, which cannot hold all digits of {text}',
+        hint="Specify another type in the table, or with the columns option of read_json or the types option of "
+        "read_csv.",
         severity="WARNING",
     )
 
@@ -344,6 +348,6 @@ def _lost(at: int, text: str, columns: Sequence[Column], _: Sequence[Row]) -> No
     what = "loses its zeros" if _LEADING_ZERO.fullmatch(text) else "is rounded"
     return Notice(
         f'column "{column.name}" is read as {column.type}, in which {text} {what}',
-        hint="Give the column another type: the table's, or by the option types of read_csv.",
+        hint="Specify another type in the table, or with the types option of read_csv.",
         severity="WARNING",
     )

@@ -39,9 +39,9 @@ def codec_of(name: str) -> str:
         return codecs.lookup(found).name
     except LookupError:
         raise ProgrammingError(
-            f'"{name}" is no encoding that is known here',
+            f'unrecognized encoding "{name}"',
             sqlstate="22023",
-            hint="Name it as in 'utf-16', 'latin-1' or 'windows-1252'.",
+            hint="Use a name such as 'utf-16', 'latin-1' or 'windows-1252'.",
         ) from None
 
 
