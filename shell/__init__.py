@@ -1,1 +1,5 @@
-"""Everything with a terminal: the command line, the interactive shell, scripts and output formats."""
+"""All terminal code: the command line, the interactive shell, scripts and output formats.
+
+`script.py` splits input from the prompt, `-c`, `-f` and standard input into statements and commands, and
+`interpreter.py` executes them in order.
+"""

@@ -1,1 +1,6 @@
-"""Administration: the registry of admin commands, and the objects whose methods do their work."""
+"""Administration: the registry of admin commands, and the objects whose methods implement them.
+
+A command is a single value with its grammar, help, example, privilege and function. The parser, `HELP`, completion and
+docs/admin.md are all derived from that value, so they cannot diverge. Commands call the same methods that Python
+programs use, such as `db.sharding` (`sharding.py`).
+"""

@@ -1,4 +1,4 @@
-"""DB-API 2.0 (PEP 249) over a database, in this process or on a server: `duckraft.connect()`.
+"""DB-API 2.0 (PEP 249) for an embedded or remote database: `duckraft.connect()`.
 
     import duckraft
     with duckraft.connect("data") as connection:
@@ -6,13 +6,17 @@
         cursor.execute("SELECT * FROM flights WHERE tailnum = ?", ["N14228"])
         print(cursor.fetchall())
 
-Parameters are `?` or `$1` with a sequence, `$name` with a mapping. A connection is one session, which its cursors
-share: what one of them does in a transaction the others see. At first each statement commits by itself, as with
-DuckDB's client, so that a script which inserts and ends loses nothing. `begin()`, the statement BEGIN or
-`autocommit = False`, which PEP 249 has at first, make transactions; `commit()` and `rollback()` end them.
-Threads may share the module, not connections: `duplicate()` gives another one to the same database. Where they share
-one all the same, each call waits for the one before.
-Connections also have what DuckDB's client has beyond PEP 249, such as lazy relations (`further.py`, `members.py`).
+Parameters are `?` or `$1` with a sequence, or `$name` with a mapping. A connection is one session, so its cursors share
+a transaction. Autocommit is on by default, as in DuckDB's client, so a script that inserts and exits loses nothing.
+`begin()`, the BEGIN statement or `autocommit = False` (the default in PEP 249) start transactions, and `commit()` and
+`rollback()` end them.
+
+Threads may share the module but should not share connections; `duplicate()` opens another connection to the same
+database. Calls on a shared connection are serialized. Connections also offer the extensions of DuckDB's client, such as
+lazy relations (`further.py`, `members.py`).
+
+The connection, never the session, looks up the DataFrames that a statement names (`variables.py`) and registers them as
+temporary views or tables (`lending.py`). Plans, logs, replicas and privileges therefore need no support for them.
 """
 
 from __future__ import annotations

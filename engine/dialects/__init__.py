@@ -1,5 +1,7 @@
-"""Statements in other dialects than DuckDB's, as DuckDB's: what a session runs whose setting `dialect` names one.
+"""Translation of other SQL dialects into DuckDB's, as selected by a session's `dialect` setting.
 
-A text is translated once, where it comes in. So what is kept of it (views, defaults, prepared statements, the log)
-means the same to every session, and what is sent to other nodes is DuckDB's already.
+A statement is translated once, before anything else sees it (`translator.py`). Plans, views, defaults, prepared
+statements, the WAL and other nodes therefore deal with one dialect, and mean the same in every session. `postgresql/`
+covers syntax that both systems accept with different meanings, `additions/` what DuckDB lacks, and `operators/` what
+depends on operand types.
 """

@@ -1,1 +1,12 @@
-"""The DuckDB instance of a process with the shards attached to it, and what the sessions of a database share."""
+"""The gateway: the process's DuckDB instance with all shards attached, and the state that all sessions share.
+
+The gateway stores nothing on disk, so it cannot disagree with the catalog after a restart.
+
+- `gateway.py` holds the instance, the current catalog and the write lock. `shard_files.py` creates shards, and
+  `views.py` a view for every table.
+- `statistics.py` and `versions.py` track what the shards contain and whether it has changed.
+- `user_catalog.py` wraps DuckDB's catalog functions so that they show the user's tables instead of shards. `outline.py`
+  presents the whole schema as one plain DuckDB database, for exports.
+- `fixed_names.py` keeps a session's temporary objects from changing the meaning of views and macros. `closed_files.py`
+  prevents DuckDB from opening files for users without that privilege.
+"""

@@ -1,1 +1,11 @@
-"""The rules of commits and reads over several groups."""
+"""The protocols for commits and consistent snapshots across replication groups.
+
+They perform no I/O: they yield requests, which `running/grouped/connections/asking.py` sends to the groups.
+
+- `commits.py`: all groups but one prepare the transaction by name. The remaining group commits with a row containing
+  that name, which is the decision. Groups that a `SERIALIZABLE` transaction has only read vote first, because a
+  failover loses their locks.
+- `cuts.py`: DuckDB cannot read past versions, so a reader has the groups pause commits while it takes its snapshots,
+  and finishes transactions that are decided but not yet visible. No clock orders commits, and no central node takes all
+  snapshots. In return, writers wait a few milliseconds for each such query.
+"""

@@ -1,1 +1,6 @@
-"""How large and how busy shards, groups and nodes are. Nothing here runs until somebody asks."""
+"""The size and load of shards, groups and nodes. Nothing here runs until it is requested.
+
+A statement pays only for being counted, and `monitoring/samples.py` keeps a few statements with their parameters. On
+request, `uses.py` finds their tables and keys, and `survey.py` aggregates over all nodes. Load is recorded per key
+rather than per shard, so it is correct immediately after a split, and stale statistics cannot cause a second split.
+"""

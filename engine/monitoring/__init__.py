@@ -1,1 +1,6 @@
-"""What a database tells of itself while it runs: figures of its statements, and metrics for Prometheus and for SQL."""
+"""Runtime monitoring: statement statistics, and metrics for Prometheus and SQL.
+
+A session describes each statement with an `Execution` (`execution.py`), and passes it to the `Monitor` (`monitor.py`)
+after the last row is read, without waiting for a lock. DuckDB's profiler, which reports the cost per shard, would slow
+TPC-H by 7.7%, so it is enabled only for statements that were slow before.
+"""

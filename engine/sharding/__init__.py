@@ -1,4 +1,13 @@
-"""Where rows go: one file a strategy, all behind `Strategy`."""
+"""Sharding strategies, one module each, behind the `Strategy` interface (`strategy.py`).
+
+A strategy answers three questions consistently: `shard_of()` for one key in Python, `shard_sql()` for a column in SQL,
+and `shards_for()` for a set of predicates, which may return too many shards but never too few. A literal prunes shards
+only if its meaning in DuckDB's comparison with the key column is certain.
+
+The hash function is our own (docs/specifications/stable-hash.md). DuckDB's may change between versions, and its
+optimizer counts distinct values with the same hash: on rows partitioned by it, a join of 6 million rows was estimated
+at 474 billion.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,11 @@
-"""The door to the shards: what reads or changes them knows neither their files nor what these are attached as.
+"""The interface to the shards. Its callers know neither the shard files nor the names under which they are attached.
 
-Promises: a name that comes from here means its table on that shard on every node, since shards have the same numbers
-everywhere. So a text with such names can run here, or travel to the node that has the shard.
-Leaves to others: running it. A transaction's writer (`transactions/writer.py`) changes a shard, a session's connections
-(`gateway/connections/`) read it here, and `running/reading/readers.py` has other nodes read it.
+`names.py` gives a table's name on a shard, `definitions.py` its definition there as DuckDB reports it, and `binding.py`
+turns a plan into one query.
+
+Promises: shards have the same numbers on all nodes, so SQL with these names can run locally or on any node that has the
+shard.
+
+Execution happens elsewhere: a transaction's writer (`transactions/writer.py`) changes a shard, a session's connections
+(`gateway/connections/`) read it locally, and `running/reading/readers.py` reads it on other nodes.
 """

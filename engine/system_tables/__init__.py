@@ -1,1 +1,4 @@
-"""The system tables, `duckraft.…`: what the database consists of, who is there, what goes on."""
+"""The system tables in the schema `duckraft`, which describe the database's structure, sessions and activity.
+
+They are ordinary tables, filled just before a statement that names them runs (`filling.py`).
+"""

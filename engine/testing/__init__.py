@@ -1,1 +1,1 @@
-"""What exists so that tests can make the engine fail at a chosen place. It costs nothing while no test asks for it."""
+"""Fault injection points for tests. They cost nothing unless a test enables them."""

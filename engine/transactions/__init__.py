@@ -1,1 +1,22 @@
-"""Transactions: their ids, their locks, and commits that are on all shards or on none."""
+"""Transactions: ids, locks, and atomic commit across shards.
+
+- Two-phase commit is described in `protocol.py`. `coordinator.py` and `participant.py` are pure state machines, and
+  `transitions.py` is the participant's transition table. The decision is stored in one shard's WAL, so n shards need n
+  fsyncs. A separate decision log would add an fsync and another file that could be lost.
+- Locks are taken first (`locks.py`, `waiting.py`, `deadlock.py`): on the schema, on a table's shard, and on the keys
+  that a statement names. No conflict or duplicate key can therefore appear after a commit is logged, when it would be
+  too late. Three locks cost 7 µs.
+- Readers take no locks, except at `SERIALIZABLE`. A DuckDB snapshot covers one file, so `gate.py` pauses commits while
+  a reader takes snapshots of several shards. That takes 0.3 ms for 4 shards, if there was a commit since the previous
+  snapshots. `snapshots.py` tracks later changes for `REPEATABLE READ`.
+- A prepared transaction (`prepared.py`) stores its operations and locks as rows of a shard. One commit inserts them,
+  and another deletes them and applies the operations, so logs, checkpoints and replicas need no special handling.
+- `store.py` is one shard as its transactions see it. A committing session also commits all waiting ones
+  (`group_commit.py`).
+- `memtable.py` holds what is committed in the WAL but not yet in DuckDB: simple rows, of which DuckDB commits a
+  thousand almost as fast as one, and an open DuckDB transaction for other single statements. It is flushed when the
+  shard is read or written in another way.
+
+One process runs Python on only one CPU, because DuckDB's module loads neither in free-threaded Python nor in
+subinterpreters.
+"""

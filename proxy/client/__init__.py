@@ -1,4 +1,7 @@
-"""A database on a server, for Python programs and the shell: it is used like an embedded one."""
+"""The line protocol's client: a remote database and sessions with the same interface as embedded ones.
+
+DB-API and the shell therefore work with both.
+"""
 
 from .database import RemoteDatabase, connect_remote
 from .session import RemoteSession

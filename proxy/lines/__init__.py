@@ -1,4 +1,4 @@
-"""The line protocol: JSON Lines, readable by people and exact for programs.
+"""The line protocol: JSON Lines that people can read and programs can parse without loss.
 
-Its specification is docs/specifications/line-protocol.md.
+It is specified in docs/specifications/line-protocol.md.
 """

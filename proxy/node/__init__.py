@@ -1,1 +1,5 @@
-"""A node of a cluster: its process, its part in the cluster, its connections to the other nodes (`links`)."""
+"""A cluster node: its process, its role in the cluster, and its connections to other nodes (`links/`).
+
+`process.py` assembles the node, which joins the cluster (`joining.py`), announces its liveness (`attendance.py`) and
+runs background tasks (`duties.py`). `office.py` transfers leadership to another node.
+"""

@@ -1,5 +1,6 @@
-"""PostgreSQL's protocol, version 3: what psql, drivers and tools speak.
+"""Version 3 of PostgreSQL's wire protocol, as used by psql, drivers and tools.
 
-`reader.py` makes messages of bytes and `writer.py` bytes of answers; neither knows a socket. `states.py` says which
-message may come when. What the messages do is said in `backend.py`.
+`reader.py` decodes messages and `writer.py` encodes replies; neither uses a socket. `states.py` defines which message
+is valid in which state, and `backend.py` executes the messages. `statements/` implements the PostgreSQL statements that
+the engine lacks, and `values/` the value formats.
 """

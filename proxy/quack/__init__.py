@@ -1,5 +1,11 @@
-"""Quack, the protocol by which a DuckDB attaches another: version 3 (DuckDB 2.0) and version 1 (DuckDB 1.5).
+"""Quack, the protocol by which one DuckDB attaches another: version 3 (DuckDB 2.0) and version 1 (DuckDB 1.5).
 
-A session is not a socket here: it has an id, and its requests come by HTTP over any number of them, at the same time.
-`connection.py` is a socket, `attachment.py` a session, `running.py` what its statements do, `wire/` the bytes.
+- A session is identified by an id, and its requests arrive by HTTP on any number of concurrent sockets
+  (`connection.py`). They wait in the event loop (`conversation.py`), and `running.py` executes their statements. The
+  session is a client connection without a socket (`attachment.py`), so connection limits, `KILL` and draining work as
+  in the other protocols.
+- Uploaded rows are buffered until all have arrived (`streams.py`), so a slow client holds no locks.
+- A client fails on a table definition that it cannot bind, or on unexpected types. `tables.py` writes definitions that
+  it accepts, and `catalog.py` remembers what each client was sent.
+- `wire/` implements the encoding.
 """

@@ -1,1 +1,1 @@
-"""`duckraft start`, which runs one node of a cluster, and `duckraft cluster`, for a whole one on this machine."""
+"""`duckraft start`, which runs one cluster node, and `duckraft cluster`, which runs a whole cluster locally."""

@@ -1,4 +1,4 @@
-"""The commands of the shell, `\\…` as in psql and `.…` as in DuckDB: one registry, from which help is made."""
+"""Shell commands, `\\…` as in psql and `.…` as in DuckDB. Their help is generated from one registry."""
 
 from .command import Command, Completions, Group, Names, Reading
 from .registry import COMMANDS, completions, run_command, spellings

@@ -1,1 +1,1 @@
-"""What a user sets up once: the configuration file, a script for every start, completion for the system's shell."""
+"""User setup: the configuration file, the startup script, and completion for the system shell."""

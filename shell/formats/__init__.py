@@ -1,4 +1,8 @@
-"""The ways to print a result: one module a format, found by name in `FORMATS` and `BINARY_FORMATS`."""
+"""Output formats, one module each, registered by name in `FORMATS` and `BINARY_FORMATS`.
+
+A format is a function over columns of strings. The strings are built from Python values or, for large results, from
+Arrow. Importing Arrow takes 0.15 s, so `-c 'SELECT 1'` avoids it.
+"""
 
 from __future__ import annotations
 

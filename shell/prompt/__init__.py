@@ -1,1 +1,1 @@
-"""The interactive shell: a prompt that completes, colours and remembers, over the interpreter."""
+"""The interactive prompt, with completion, syntax highlighting and history, on top of the interpreter."""

@@ -1,1 +1,1 @@
-"""`\\top`: a screen with what a database, or a whole cluster, is doing."""
+"""`\\top`: a live view of the activity of a database or cluster."""

@@ -1,1 +1,1 @@
-"""`duckraft tour`: what duckraft does, shown on the flights that left New York in 2013."""
+"""`duckraft tour`: a guided tour of duckraft, using the flights that departed from New York in 2013."""

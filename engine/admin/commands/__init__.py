@@ -1,1 +1,1 @@
-"""The admin commands, a module for each family."""
+"""The admin commands, one module per family."""

@@ -1,1 +1,5 @@
-"""RESTORE TABLE: one table of the past comes into the running database."""
+"""`RESTORE TABLE`: restores one table, as of a past time, into the running database.
+
+The table is created by ordinary statements. Its history is traced through the later catalogs, so that revoked
+privileges and used sequence values do not return.
+"""

@@ -1,8 +1,8 @@
-"""What PostgreSQL's SQL has and DuckDB's lacks, as what this database can answer.
+"""Emulation of PostgreSQL features that DuckDB lacks.
 
-Whoever speaks PostgreSQL's protocol may say it, whatever the dialect, and so may every session in PostgreSQL's dialect.
-Leaves to others: how a text changes (`rewriting.py`), what the catalog holds (`pg_catalog`), what both dialects
-have and mean otherwise (`postgresql`).
+They are available to every client of the PostgreSQL protocol, in either dialect, and to every session in PostgreSQL's
+dialect. The edits themselves are in `rewriting.py`, the catalog's contents in `pg_catalog`, and syntax that both
+dialects accept with different meanings in `postgresql`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Where a statement means something else in PostgreSQL than in DuckDB, and how DuckDB says what it means there.
+"""Translation of syntax that both PostgreSQL and DuckDB accept with different meanings.
 
-What is written is plain SQL of DuckDB's own functions, which means the same whatever the settings of a connection are.
-What is an error in PostgreSQL and is not understood here stays as it is, so that DuckDB judges it.
+The output is plain SQL with DuckDB's own functions, and does not depend on connection settings. SQL that is an error in
+PostgreSQL and is not recognized here passes through unchanged, for DuckDB to accept or reject.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Settings of DuckDB's that duckraft keeps in its place, and what they do."""
+"""DuckDB settings that duckraft manages itself, and their effects."""

@@ -1,1 +1,15 @@
-"""Changes of definitions: tables, indexes, sequences, views and the rest, each on all its shards or on none."""
+"""DDL for tables, indexes, sequences, views and other objects, applied atomically across shards.
+
+`change_shards()` (`shard_changes.py`) changes all shards of a table or none. Where DuckDB rejects an `ALTER`,
+`rebuilt.py` rebuilds the table. Foreign keys (`kept_keys.py`), and unique keys that no shard could enforce
+(`unique_keys.py`), are removed from the shards' DDL and exist only in the catalog.
+
+Crash safety:
+
+- Shard files are created and fsynced before the catalog refers to them. A table enters the catalog as CREATING, is
+  created and filled on its shards, and becomes READY. A dropped table passes through DROPPING. `recovery.py` cleans up
+  tables in an intermediate state.
+- A multi-shard change such as an `ALTER` is first recorded in the catalog file, with the statements for each shard.
+  Each shard records the change's number in the transaction that applies it, so `redo()` applies it only where it is
+  missing.
+"""

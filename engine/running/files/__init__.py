@@ -1,1 +1,1 @@
-"""Statements that read and write files: exports and imports, CSV and JSON as people save them, Parquet."""
+"""Statements that read and write files: export, import, Parquet, and irregular CSV and JSON."""

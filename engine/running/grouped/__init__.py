@@ -1,1 +1,10 @@
-"""Tables whose shards are groups of nodes: each group has a database of its own (`gateway/groups.py`)."""
+"""Statements on distributed tables, whose shards are replication groups with their own databases (`gateway/groups.py`).
+
+Each group is a separate cluster, whose nodes are child processes of the metadata group's nodes. Separate processes
+avoid Python's global interpreter lock, and groups reuse the Raft, replication and failover code of a cluster. The
+metadata group (`home`) holds the catalog and treats each group as one large shard, reached through sessions like those
+forwarded to a primary.
+
+`running.py` dispatches each statement. The subpackages are layered in this order: `definitions/`, `changes/`,
+`queries/`, `transactions/`, `names/`, `connections/`.
+"""

@@ -1,1 +1,10 @@
-"""Rows get another place while they are in use: the statements, their tasks, and what each database does for one."""
+"""Online resharding: the statements, their tasks, and each database's part in a task.
+
+`statements.py` registers a task for the requested layout (`wishes.py`), and `runner.py` advances it through its stages
+on the metadata group's primary. `mover.py` sends the requests of the protocol in `engine/resharding/`, and `site/`
+serves them. All moved rows pass through that primary.
+
+`planning.py` leaves a shard in place if few rows leave it. DuckDB cannot hide rows from the user's SQL, so those rows
+are deleted during the switch while statements wait, at a microsecond each. Other statements pay one comparison after
+taking their lock or snapshot (`running/switches.py`).
+"""

@@ -1,1 +1,1 @@
-"""CSV and JSON files as people save them: what is odd about them, and what is guessed in reading them."""
+"""Irregular CSV and JSON files, as users' tools save them: their quirks, and what is inferred when reading them."""

@@ -1,1 +1,1 @@
-"""The page of a node: `document.py` is its frame, `parts.py` what changes in it."""
+"""A node's dashboard: `document.py` is its static frame, and `parts.py` its changing content."""

@@ -1,1 +1,4 @@
-"""Groups of nodes that keep shards: their processes on this node, and the way to their databases."""
+"""Replication groups on this node: their processes, and access to their databases.
+
+`supervisor.py` runs one process for each group that this node belongs to. `guest.py` opens sessions in any group.
+"""

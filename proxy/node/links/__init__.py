@@ -1,4 +1,4 @@
-"""The connections between the nodes of a cluster: messages, requests, and sockets for other protocols.
+"""Connections between cluster nodes: messages, requests, and sockets for other protocols.
 
-`links.py` is the way in; `docs/specifications/node-protocol.md` tells what travels.
+`links.py` is the entry point. The protocol is specified in docs/specifications/node-protocol.md.
 """

@@ -1,4 +1,4 @@
-"""PostgreSQL's own statements, which the engine lacks: settings, cursors, COPY with a client, and their tags."""
+"""PostgreSQL statements that the engine lacks: settings, cursors and client-side COPY, and their command tags."""
 
 from .finding import find
 

@@ -1,7 +1,7 @@
-"""Values of every type of DuckDB in PostgreSQL's text and binary formats, both ways.
+"""Encoding and decoding of every DuckDB type in PostgreSQL's text and binary formats.
 
-`fields` and `RowEncoder` are for results, `decode` is for parameters; `takes_arrow` and `wants_arrow` say of which
-results the rows may, or must, come as Arrow.
+`fields` and `RowEncoder` encode results, and `decode` decodes parameters. `takes_arrow` and `wants_arrow` report
+whether a result's rows may, or must, be supplied as Arrow.
 """
 
 from .decoding import decode

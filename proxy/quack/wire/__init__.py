@@ -1,7 +1,11 @@
-"""Quack's bytes, without sockets: messages of versions 1 and 3, DuckDB's types, and rows from and to Arrow.
+"""Quack's encoding, without sockets: messages of versions 1 and 3, DuckDB's types, and conversion from and to Arrow.
 
-`codec.py` makes bytes of `messages.py` and back, by the `layouts.py` of a version. Rows leave by `results.py`, and
-arrive as `arriving.py` says; both ways they are `chunks.py`.
+`codec.py` encodes and decodes the messages of `messages.py` according to a version's layout (`layouts.py`).
+`results.py` handles outgoing rows and `arriving.py` incoming ones, both as the chunks of `chunks.py`.
+
+Arrow buffers closely resemble DuckDB vectors, so whole batches are converted with Arrow kernels and then split into
+chunks. Values that Arrow would alter are cast before they leave the engine (`engine/results/lossless.py`). DuckDB's WAL
+uses the same chunk format, which lets tests have DuckDB 2.0 itself read our output.
 """
 
 from .arriving import arrow_schema, select_list

@@ -1,1 +1,1 @@
-"""Statements that change or lock rows of tables over groups."""
+"""Statements that write or lock rows of distributed tables."""

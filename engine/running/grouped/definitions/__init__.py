@@ -1,1 +1,1 @@
-"""Statements that make, change and drop tables over groups."""
+"""DDL that creates, alters and drops distributed tables."""

@@ -1,1 +1,1 @@
-"""What the names in a statement mean where tables are over groups."""
+"""Name resolution for statements on distributed tables."""

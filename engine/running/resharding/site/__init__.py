@@ -1,1 +1,1 @@
-"""What a database does for a task that moves its rows, be it the home database or that of a group."""
+"""The part of a resharding task that runs in one database, either the metadata group or a replication group."""
