@@ -45,7 +45,7 @@ class OrderedSteps(click.Command):
         _, unexpected, order = self.make_parser(ctx).parse_args(list(args))
         if unexpected and not ctx.resilient_parsing:
             raise click.UsageError(
-                f"'{unexpected[0]}' is one too many: SQL comes behind -c, a script behind -f."
+                f"unexpected argument '{unexpected[0]}': use -c for SQL or -f for a script."
             )
         ctx.meta["order"] = [parameter.name for parameter in order]
         return super().parse_args(ctx, args)
@@ -55,39 +55,38 @@ class OrderedSteps(click.Command):
     "duckraft",
     cls=OrderedSteps,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
-    epilog="duckraft serve [PATH] serves a database to PostgreSQL's clients and by the line protocol; "
-    "duckraft start runs a node of a cluster, duckraft cluster up a whole one on this machine; "
-    "duckraft restore brings one back from its archive; "
-    "duckraft tour shows what duckraft does on the flights of New York in 2013.",
+    epilog="Other commands: duckraft serve [PATH] serves a database over the PostgreSQL and line protocols; "
+    "duckraft start runs a cluster node; duckraft cluster up starts a local cluster; duckraft restore "
+    "restores from an archive; duckraft tour runs a guided tour with the 2013 New York flights data.",
 )
 @click.argument("path", required=False, type=click.Path(), envvar="DUCKRAFT_DATABASE")
-@click.option("-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL, then leave.")
+@click.option("-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL and exit.")
 @click.option(
     "-f",
     "--file",
     "files",
     multiple=True,
     type=click.Path(exists=True, dir_okay=False, allow_dash=True),
-    help="Run a script (- for standard input), then leave.",
+    help="Run a script (- for standard input) and exit.",
 )
 @click.option(
     "--shards",
     type=click.IntRange(min=1),
     metavar="N",
-    help="Shards of a new database, for tables that name none.",
+    help="Default shard count for tables in a new database.",
 )
 @click.option(
     "--format",
     "format_",
     type=FormatName((*FORMATS, *BINARY_FORMATS)),
     default="table",
-    help="How rows are printed.",
+    help="Output format.",
 )
-@click.option("--no-header", is_flag=True, help="Leave out the names of the columns.")
+@click.option("--no-header", is_flag=True, help="Do not print column names.")
 @click.option(
-    "--no-formulas", is_flag=True, help="Put a ' before texts in csv that a spreadsheet would compute."
+    "--no-formulas", is_flag=True, help="Prefix CSV values that look like spreadsheet formulas with '."
 )
-@click.option("--null", metavar="TEXT", help="The text for NULL.  [default: that of the format]")
+@click.option("--null", metavar="TEXT", help="String to print for NULL.  [default: depends on the format]")
 @click.option("-o", "--output", type=click.Path(dir_okay=False, path_type=Path), help="Write rows to a file.")
 @click.option(
     "-v",
@@ -95,38 +94,40 @@ class OrderedSteps(click.Command):
     "variables",
     multiple=True,
     metavar="NAME=VALUE",
-    help="Set a variable, which SQL uses as :NAME, :'NAME' or :\"NAME\".",
+    help="Set a variable, available in SQL as :NAME, :'NAME' or :\"NAME\".",
 )
 @click.option(
     "--on-error",
     type=click.Choice(("stop", "continue")),
     default="stop",
-    help="What a script does after an error; either way the exit code tells.",
+    help="Whether a script stops or continues after an error. The exit code reports the error either way.",
 )
 @click.option(
     "-1",
     "--single-transaction",
     is_flag=True,
-    help="Run everything in one transaction, which an error undoes.",
+    help="Run everything in one transaction, and roll it back on error.",
 )
-@click.option("--read-only", is_flag=True, help="Refuse what changes something.")
-@click.option("--safe", is_flag=True, help="No files and no programs: neither for commands nor for SQL.")
-@click.option("--timing", is_flag=True, help="Tell how long each statement took.")
+@click.option("--read-only", is_flag=True, help="Reject writes.")
+@click.option(
+    "--safe", is_flag=True, help="Disable file access and external programs, in shell commands and in SQL."
+)
+@click.option("--timing", is_flag=True, help="Show how long each statement takes.")
 @click.option("--echo", is_flag=True, help="Show each statement before it runs.")
-@click.option("-q", "--quiet", is_flag=True, help="No command tags, no greeting.")
+@click.option("-q", "--quiet", is_flag=True, help="Do not print command tags or the welcome message.")
 @click.option(
     "--color",
     type=click.Choice(("auto", "always", "never")),
     default="auto",
-    help="Whether errors and results have colours; auto: in a terminal, unless NO_COLOR is set.",
+    help="When to color errors and results; auto: in a terminal, unless NO_COLOR is set.",
 )
 @click.option(
     "--theme",
     type=click.Choice(tuple(THEMES)),
     default="dark",
-    help="Colours for a dark or light background.",
+    help="Color theme for a dark or light background.",
 )
-@click.option("--no-rc", is_flag=True, help="Read neither config.toml nor rc.sql.")
+@click.option("--no-rc", is_flag=True, help="Do not read config.toml or rc.sql.")
 @click.version_option(__version__, "-V", "--version", prog_name="duckraft", message="%(prog)s %(version)s")
 @click.pass_context
 def shell_command(
@@ -152,17 +153,18 @@ def shell_command(
     theme: str,
     no_rc: bool,
 ) -> int:
-    """A sharded DuckDB: open the database in the directory PATH, or an empty one in memory.
+    """A sharded DuckDB. Open the database in the directory PATH, or an empty in-memory database.
 
-    PATH may be the URL of a server, too: duckraft://USER@HOST:PORT, or service=NAME for one in config.toml.
+    PATH can also be a server URL (duckraft://USER@HOST:PORT), or service=NAME for a server defined in config.toml.
 
-    With a terminal and neither -c nor -f, this is an interactive shell; otherwise it runs what it is given.
+    In a terminal and without -c or -f, this starts an interactive shell; otherwise it runs the given SQL and exits.
     Rows go to standard output, everything else to standard error.
-    Exit codes: 0 fine, 1 usage or file, 2 no database, 3 SQL error, 4 timeout, 130 interrupted.
+    Exit codes: 0 success, 1 usage or file error, 2 database unavailable, 3 SQL error, 4 timeout, 130 interrupted.
     """
     if path in OTHERS:
         raise click.UsageError(
-            f"'{path}' comes first: duckraft {path} [OPTIONS]. For a directory of that name give ./{path}."
+            f"'{path}' must come first: duckraft {path} [OPTIONS]. To open a directory of that name, use ./"
+            f"{path}."
         )
     with no_garbage_collection():
         from .program import run_program
@@ -191,7 +193,7 @@ def shell_command(
     for variable in variables:
         _set_variable(settings, variable)
     if single_transaction and not steps and sys.stdin.isatty():
-        raise click.UsageError("--single-transaction is for scripts: -c, -f or standard input.")
+        raise click.UsageError("--single-transaction requires a script: -c, -f or standard input.")
     choose_colour(color)
     place = None if path is None else place_of(path)
     return _end_quietly_without_reader(
@@ -205,7 +207,7 @@ def _set_variable(settings: Settings, definition: str) -> None:
 
     name, equals, value = definition.partition("=")
     if not equals:
-        raise click.UsageError(f"-v takes NAME=VALUE, not {definition}.")
+        raise click.UsageError(f"-v expects NAME=VALUE, not {definition}.")
     try:
         set_variable(settings, name, value)
     except ValueError as error:
@@ -214,7 +216,12 @@ def _set_variable(settings: Settings, definition: str) -> None:
 
 @click.command("tour", context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100})
 @click.option(
-    "--shards", type=click.IntRange(min=1), default=4, show_default=True, metavar="N", help="How many."
+    "--shards",
+    type=click.IntRange(min=1),
+    default=4,
+    show_default=True,
+    metavar="N",
+    help="Number of shards for the hash-sharded tables.",
 )
 @click.option("--path", type=click.Path(path_type=Path), help="Keep the cluster in this new directory.")
 @click.option(
@@ -223,13 +230,13 @@ def _set_variable(settings: Settings, definition: str) -> None:
     type=click.IntRange(1, 9),
     multiple=True,
     metavar="N",
-    help="Show only this one of the nine chapters. May be repeated.",
+    help="Show only this chapter (1 to 9). Can be repeated.",
 )
 @click.option(
     "--pause/--no-pause", default=True, help="Wait for Enter between chapters.  [default: in a terminal]"
 )
 def tour_command(shards: int, path: Path | None, chapters: tuple[int, ...], pause: bool) -> int:
-    """Show what duckraft does, on three nodes and the 336,776 flights that left New York in 2013."""
+    """Run a guided tour with three nodes and the 336,776 flights that left New York in 2013."""
     from .tour.run import run_tour
 
     return _end_quietly_without_reader(lambda: run_tour(shards, path, pause, chapters))

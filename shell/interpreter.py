@@ -157,7 +157,7 @@ class Interpreter:
         from duckraft.engine.storage.text_files.small import read_script
 
         if self._nesting >= MAX_NESTING:
-            raise CommandError(f"{path}: scripts run one another more than {MAX_NESTING} deep")
+            raise CommandError(f"{path}: scripts are nested more than {MAX_NESTING} levels deep")
         try:
             text = read_script(path)
         except DataError as error:
@@ -175,7 +175,7 @@ class Interpreter:
         """
         statement = self.source.unfinished or self._last
         if statement is None:
-            raise CommandError("there is no statement before this command")
+            raise CommandError("query buffer is empty")
         self.source.unfinished = None
         return self._expanded(statement).text
 
@@ -319,14 +319,14 @@ class Interpreter:
             try:
                 self._connect_again(reconnecting.PATIENCE_S)
             except Error as error:
-                self.output.notice(f"{error.message}. The next statement will try again.")
+                self.output.notice(f"{error.message}. The shell will try to reconnect at the next statement.")
         return self.session.closed
 
     def _connect_again(self, patience_s: float = 0.0) -> None:
         """Go on with a new session, and tell what the old one had. Raises Error."""
         lost = self.session
         self.session = reconnecting.open_again(self._new_session, patience_s, self.output.notice)
-        told = f"Connected again. {self._belongings.lose(lost.transaction_state)}"
+        told = f"Reconnected. {self._belongings.lose(lost.transaction_state)}"
         self.output.notice(told.rstrip())
 
     def _failed(self, exit_code: int) -> None:
@@ -398,7 +398,7 @@ class Interpreter:
     def _go_on(self) -> None:
         """Raises QueryCanceledError once the running statement is cancelled."""
         if self._cancelled.is_set():
-            raise QueryCanceledError("the statement was cancelled")
+            raise QueryCanceledError("the statement was canceled")
 
     def _cancel(self) -> None:
         self._cancelled.set()

@@ -24,20 +24,20 @@ def open_database(
         from duckraft.proxy.client import connect_remote
 
         if shards is not None:
-            raise ProgrammingError("--shards is for a database of this process", sqlstate="22023")
+            raise ProgrammingError("--shards applies only to an in-process database", sqlstate="22023")
         remote = connect_remote(place, _ask_password if sys.stdin.isatty() else None)
         return remote, remote.url
     if settings.read_only and isinstance(place, Path) and not place.exists():
         raise ProgrammingError(
-            f"there is no database in {place}, and --read-only makes none", sqlstate="3D000"
+            f"no database found in {place}, and --read-only does not create one", sqlstate="3D000"
         )
     database = _open_embedded(place, shards)
     if settings.safe and database.gateway.access.has_users:
         database.close()
         raise ProgrammingError(
-            "--safe needs a database without users",
+            "--safe requires a database without users",
             sqlstate="0A000",
-            hint="Serve it with `duckraft serve`, and connect as a user who has no rights on files.",
+            hint="Run `duckraft serve` and connect as a user without file privileges.",
         )
     return database, place
 

@@ -142,13 +142,15 @@ class Output:
         destination = self._destination
         if destination is None and sys.stdout.isatty():
             raise ProgrammingError(
-                f"{form} is not for a terminal", sqlstate="22023", hint="Write it to a file: \\g FILE."
+                f"cannot write {form} output to a terminal",
+                sqlstate="22023",
+                hint="Write it to a file: \\g FILE.",
             )
         if destination is not None and destination.has_rows:
             raise ProgrammingError(
-                f"{destination.name} has a result already",
+                f"{destination.name} already contains a result",
                 sqlstate="22023",
-                hint=f"One of {form} holds one.",
+                hint=f"A file in {form} format can hold only one result.",
             )
 
         def wanted() -> Iterator[Any]:

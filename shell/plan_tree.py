@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 Values = dict[str, Any]
 
 _TITLES = {
-    "local": "the gateway answers alone",
-    "route": "one shard answers the statement as it is",
+    "local": "runs on the gateway only",
+    "route": "routed unchanged to a single shard",
     "split": "fragments on the shards, merged at the gateway",
     "gather": "the statement runs at the gateway over fragments",
 }
@@ -104,7 +104,7 @@ def _add_fragment(tree: Tree, fragment: Values, title: str) -> None:
         branch.add(_table_line(table))
     for move in fragment.get("moves", ()):
         about = f"about {move['estimated_rows']:,} rows, {move['estimated_bytes']:,} bytes"
-        _add_fragment(branch, move["source"], f"{move['name']}: {move['kind']}, {about}, of rows")
+        _add_fragment(branch, move["source"], f"{move['name']}: {move['kind']}, {about}, source")
     if fragment.get("counted_with"):
         branch.add(_labelled("counted with", ", ".join(fragment["counted_with"])))
     if any("work_ms" in shard for shard in shards):
@@ -146,7 +146,7 @@ def _table_line(table: Values) -> RenderableType:
 
 def _titled(values: Values) -> str:
     if values["tier"] == "change":
-        return "" if values["tables"] else ": no sharded table is touched"
+        return "" if values["tables"] else ": no sharded table is involved"
     return f": {_TITLES[values['tier']]}"
 
 

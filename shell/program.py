@@ -93,7 +93,7 @@ def _run_startup_script(shell: Interpreter) -> None:
     except FileNotFoundError:
         pass
     except StopScript:
-        shell.output.notice("The rest of it was left out.")
+        shell.output.notice("The rest of the startup script was skipped.")
     except (CommandError, OSError) as error:
         shell.output.problem(describe_os_error(error))
 

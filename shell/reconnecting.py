@@ -68,7 +68,7 @@ class Belongings:
             if names:
                 gone.append(f"{kind} {', '.join(names)}")
                 names.clear()
-        return f"Gone with the old connection: {'; '.join(gone)}." if gone else ""
+        return f"Lost with the previous connection: {'; '.join(gone)}." if gone else ""
 
 
 def open_again(
@@ -84,7 +84,7 @@ def open_again(
             if time.monotonic() >= end or str(error.sqlstate).startswith("28"):
                 raise
         if not has_told:
-            say(f"No server answers yet. Trying again for {patience_s:.0f} s; Ctrl-C stops that.")
+            say(f"No server is reachable. Retrying for {patience_s:.0f} s; press Ctrl-C to stop.")
             has_told = True
         time.sleep(_PAUSE_S)
 

@@ -28,16 +28,20 @@ if TYPE_CHECKING:
 @click.option(
     "--to",
     metavar="TIME|TRANSACTION",
-    help="A time, such as '2026-03-01 12:00' or '10 minutes ago', or the last transaction that is wanted.  "
-    "[default: all that the archive has]",
+    help="Recovery target: a time, such as '2026-03-01 12:00' or '10 minutes ago', or the last transaction to "
+    "restore.  [default: the end of the archive]",
 )
-@click.option("--before", metavar="TRANSACTION", help="The first transaction that is not wanted.")
-@click.option("--follow", is_flag=True, help="Make a standby, which follows the archive until PROMOTE.")
-@click.option("--timeline", metavar="NAME", help="Which one, where several have the moment.")
-@click.option("--key-file", type=click.Path(), metavar="FILE", help="With which the archive is encrypted.")
-@click.option("--list", "lists", is_flag=True, help="Restore nothing; tell which moments the archive has.")
-@click.option("--threads", type=click.IntRange(min=1), metavar="N", help="Threads of DuckDB.")
-@click.option("--memory-limit", metavar="TEXT", help="Memory of DuckDB, such as 4GB.")
+@click.option("--before", metavar="TRANSACTION", help="Stop just before this transaction.")
+@click.option("--follow", is_flag=True, help="Create a standby that follows the archive until PROMOTE.")
+@click.option("--timeline", metavar="NAME", help="Timeline to use if several contain the recovery target.")
+@click.option(
+    "--key-file", type=click.Path(), metavar="FILE", help="File with the encryption key of the archive."
+)
+@click.option(
+    "--list", "lists", is_flag=True, help="List the recoverable time ranges without restoring anything."
+)
+@click.option("--threads", type=click.IntRange(min=1), metavar="N", help="Number of DuckDB threads.")
+@click.option("--memory-limit", metavar="TEXT", help="DuckDB memory limit, such as 4GB.")
 def restore_command(
     archive: str,
     path: Path | None,
@@ -52,19 +56,19 @@ def restore_command(
 ) -> int:
     """Restore a database or a cluster into the new directory DIR.
 
-    ARCHIVE is a directory or s3://bucket/prefix, as it was given to SET GLOBAL archive; it is only read. Users, grants,
-    alerts and settings come back, too. SHOW COMMITS tells the ids of transactions.
+    ARCHIVE is the directory or s3://bucket/prefix that was given to SET GLOBAL archive. It is not modified. Users,
+    privileges, alerts and settings are restored too. Use SHOW COMMITS to find transaction IDs.
     """
     if lists and (path is not None or to is not None or before is not None):
-        raise click.UsageError("--list restores nothing, and takes neither DIR nor a moment.")
+        raise click.UsageError("--list cannot be combined with DIR, --to or --before.")
     if not lists and path is None:
-        raise click.UsageError("Name a new directory behind the archive, or ask what it has by --list.")
-    if to is not None and before is not None:
-        raise click.UsageError("Give --to or --before, not both.")
-    if follow and (lists or to is not None or before is not None):
         raise click.UsageError(
-            "--follow takes all that the archive has, and goes with neither --list nor a moment."
+            "Specify a new directory after the archive, or use --list to see its contents."
         )
+    if to is not None and before is not None:
+        raise click.UsageError("Specify --to or --before, not both.")
+    if follow and (lists or to is not None or before is not None):
+        raise click.UsageError("--follow cannot be combined with --list, --to or --before.")
     from duckraft.engine.restore import restore  # Late, since it takes long.
 
     began_s = time.monotonic()
@@ -111,22 +115,25 @@ def _tell(done: Restoration, took_s: float, *, follows: bool) -> None:
     from duckraft.engine.coordination.outline import home_in
 
     place = shlex.quote(str(done.path))
-    what = f"the cluster with its groups {', '.join(done.groups)}" if done.groups else "the database"
+    what = f"the cluster with replication groups {', '.join(done.groups)}" if done.groups else "the database"
     print(f"Restored {what} as of {shown(done.time_us)} into {place}.")
     print(
-        f"It took {took_s:.1f} s: a base backup and {done.commits:,} commits of the timeline {done.timeline}."
+        f"Applied a base backup and {done.commits:,} commits from timeline {done.timeline} in {took_s:.1f} s."
     )
     if done.held_back_by:
-        print(f"The archive of the group {done.held_back_by} ends there; others go on.")
+        print(
+            f"The archive of group {done.held_back_by} ends at that point; other groups have later commits."
+        )
     print(
-        "It is a standby: while it runs it follows the archive, and takes no changes until PROMOTE."
+        "This is a standby: while running, it follows the archive and rejects writes until PROMOTE."
         if follows
-        else "The copy has no archive: SET GLOBAL archive begins a new timeline, once it takes the original's place."
+        else "Archiving is off in the copy. When it replaces the original, use SET GLOBAL archive to start a new "
+        "timeline."
     )
     ways = [
-        ("As a cluster on this machine:", f"duckraft cluster up --nodes 3 --from {place}"),
-        ("As the first node of any other:", f"duckraft start --name n1 --data DIR --from {place}"),
+        ("Run as a local cluster:", f"duckraft cluster up --nodes 3 --from {place}"),
+        ("Run as the first node of a cluster:", f"duckraft start --name n1 --data DIR --from {place}"),
     ]
     if not done.groups:  # These need a cluster, though it be of one node.
-        ways.insert(0, ("As one server:", f"duckraft serve {shlex.quote(str(home_in(done.path)))}"))
+        ways.insert(0, ("Run as a single server:", f"duckraft serve {shlex.quote(str(home_in(done.path)))}"))
     print_table(ways)

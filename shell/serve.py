@@ -77,13 +77,13 @@ def _fail(error: Error, code: int) -> int:
     "--postgres",
     multiple=True,
     metavar="ADDRESS",
-    help="Listen for clients of PostgreSQL at HOST:PORT or unix:PATH.  [default: 127.0.0.1:5432]",
+    help="Listen for PostgreSQL clients at HOST:PORT or unix:PATH.  [default: 127.0.0.1:5432]",
 )
 @click.option(
     "--lines",
     multiple=True,
     metavar="ADDRESS",
-    help="Listen for the line protocol at HOST:PORT or unix:PATH.  [default: 127.0.0.1:5433]",
+    help="Listen for line protocol clients at HOST:PORT or unix:PATH.  [default: 127.0.0.1:5433]",
 )
 @click.option(
     "--quack",
@@ -91,54 +91,68 @@ def _fail(error: Error, code: int) -> int:
     is_flag=False,
     flag_value="127.0.0.1:9494",
     metavar="[ADDRESS]",
-    help="Listen for DuckDBs that attach by Quack, at HOST:PORT or at 127.0.0.1:9494.  [default: nowhere]",
+    help="Listen for DuckDB clients (Quack protocol) at HOST:PORT, or at 127.0.0.1:9494 if no address is given.  "
+    "[default: disabled]",
 )
 @click.option(
     "--http",
     type=ADDRESS.converter,
     metavar="HOST:PORT",
-    help="Show browsers a page there, and programs metrics and health.  [default: nowhere]",
+    help="Serve the dashboard, metrics and health checks at this address.  [default: disabled]",
 )
 @click.option(
     "--shards",
     type=click.IntRange(min=1),
     metavar="N",
-    help="Shards of a new database, for tables that name none.",
+    help="Default shard count for tables in a new database.",
 )
-@click.option("--threads", type=click.IntRange(min=1), metavar="N", help="Threads of DuckDB.")
-@click.option("--memory-limit", metavar="SIZE", help="Memory of DuckDB, such as 4GB.")
+@click.option("--threads", type=click.IntRange(min=1), metavar="N", help="Number of DuckDB threads.")
+@click.option("--memory-limit", metavar="SIZE", help="DuckDB memory limit, such as 4GB.")
 @click.option(
     "--dialect",
     type=click.Choice([one.value for one in Dialect]),
     default=Dialect.DUCKDB.value,
     show_default=True,
-    help="Whose SQL clients speak that set no other.",
+    help="Default SQL dialect for clients.",
 )
 @click.option("--max-connections", type=click.IntRange(min=1), default=1000, show_default=True, metavar="N")
-@click.option("--idle-timeout", type=click.FloatRange(min=0), metavar="SECONDS", help="End idle connections.")
+@click.option(
+    "--idle-timeout",
+    type=click.FloatRange(min=0),
+    metavar="SECONDS",
+    help="Close connections that are idle for longer than this.",
+)
 @click.option(
     "--drain-timeout",
     type=click.FloatRange(min=0),
     default=30.0,
     show_default=True,
     metavar="SECONDS",
-    help="How long a stop waits for what runs.",
+    help="How long a shutdown waits for running statements.",
 )
 @click.option(
-    "--tls-certificate", type=click.Path(path_type=Path), metavar="FILE", help="PEM, with its chain."
+    "--tls-certificate",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="TLS certificate (PEM, with its chain).",
 )
 @click.option(
-    "--tls-key", type=click.Path(path_type=Path), metavar="FILE", help="PEM, readable by its owner alone."
+    "--tls-key",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="TLS private key (PEM, readable only by its owner).",
 )
 @click.option(
     "--tls-client-ca",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Who signs clients' certificates.",
+    help="CA certificate for verifying client certificates.",
 )
-@click.option("--require-tls", is_flag=True, help="Refuse clients that come over TCP without TLS.")
-@click.option("--allow-anyone", is_flag=True, help="Listen beyond this machine although there are no users.")
-@click.option("--allow-files", is_flag=True, help="Let SQL of clients read and write files of this machine.")
+@click.option("--require-tls", is_flag=True, help="Reject TCP connections that do not use TLS.")
+@click.option(
+    "--allow-anyone", is_flag=True, help="Allow listening on non-local addresses when no users exist."
+)
+@click.option("--allow-files", is_flag=True, help="Allow clients to read and write files on this machine.")
 def serve_command(
     path: Path | None,
     postgres: tuple[str, ...],
@@ -159,9 +173,10 @@ def serve_command(
     allow_anyone: bool,
     allow_files: bool,
 ) -> int:
-    """Serve the database in the directory PATH, or an empty one in memory, to many clients.
+    """Run a server for the database in the directory PATH, or for an empty in-memory database.
 
-    Standard output says where it listens. SIGTERM and Ctrl-C stop it in order, a second one at once.
+    The listen addresses are printed to standard output. SIGTERM or Ctrl-C shuts the server down gracefully; a second
+    signal stops it immediately.
     """
     with no_garbage_collection():
         from duckraft.proxy.limits import Limits

@@ -30,12 +30,12 @@ _ON, _OFF = ("", "on", "true", "1", "yes", "all", "queries"), ("off", "false", "
 def set_variable(settings: Settings, name: str, value: str) -> None:
     """Set a variable. Raises ValueError if it cannot be called so, or take this value."""
     if not re.fullmatch(r"\w+", name):
-        raise ValueError(f'a variable cannot be called "{name}"')
+        raise ValueError(f'invalid variable name "{name}"')
     if name == "AUTOCOMMIT" and value.lower() in _OFF:
-        raise ValueError("AUTOCOMMIT is always on: write BEGIN, or use --single-transaction")
+        raise ValueError("AUTOCOMMIT is always on: use BEGIN or --single-transaction")
     if name in SWITCHES:
         if value.lower() not in (*_ON, *_OFF):
-            raise ValueError(f"{name} is on or off, not {value}")
+            raise ValueError(f"{name} must be on or off, not {value}")
         setattr(settings, SWITCHES[name], value.lower() in _ON)
     settings.variables[name] = value
 

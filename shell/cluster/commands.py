@@ -44,16 +44,16 @@ _folder_option = click.option(
     default=_FOLDER,
     show_default=True,
     type=click.Path(path_type=Path),
-    help="Where the cluster is.",
+    help="Cluster directory.",
 )
 _name_argument = click.argument("name")
 
 
 @click.group("cluster", context_settings=_SETTINGS)
 def cluster_command() -> None:
-    """Run a cluster of several nodes on this machine, in the background.
+    """Run a multi-node cluster in the background on this machine.
 
-    Everything is in one directory: data, logs, settings of each node. It is duckraft-cluster if no other is named.
+    The data, logs and settings of all nodes are stored in one directory, duckraft-cluster by default.
     """
 
 
@@ -79,27 +79,29 @@ def _telling_errors(command: Callable[_P, None]) -> Callable[_P, int]:
     "--nodes",
     type=click.IntRange(1, 99),
     metavar="N",
-    help="How many there are to be, at least.  [default: 3 in a new cluster]",
+    help="Minimum number of nodes.  [default: 3 in a new cluster]",
 )
 @click.option(
     "--replicas",
     type=click.IntRange(1, 99),
     metavar="N",
-    help="How many nodes keep each shard.  [default: all, or what was said before]",
+    help="Number of nodes that store each shard.  [default: all, or the previous value]",
 )
 @click.option(
     "--http",
     type=ADDRESS.converter,
     metavar=ADDRESS.placeholder,
-    help="Where the page of the first node is; each other has the next port.  [default: any free ports]",
+    help="Dashboard address of the first node; the other nodes use the following ports.  [default: any free ports]",
 )
-@click.option("--allow-files", is_flag=True, help="New nodes let SQL read and write files of this machine.")
+@click.option(
+    "--allow-files", is_flag=True, help="Allow SQL on new nodes to read and write files on this machine."
+)
 @click.option(
     "--from",
     "source",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="A new cluster begins with a copy of this database, such as a restored one.",
+    help="Initialize a new cluster with a copy of this database, such as a restored backup.",
 )
 @_telling_errors
 def _up(
@@ -111,9 +113,9 @@ def _up(
     allow_files: bool,
     source: Path | None,
 ) -> None:
-    """Start a cluster, or what does not run of it.
+    """Start a cluster, or its stopped nodes.
 
-    It is made if it is not there yet, and serves when this ends. DIR is short for --dir DIR.
+    Creates the cluster if it does not exist, and waits until it accepts connections. DIR is short for --dir DIR.
     """
     started_at = time.monotonic()
     found = make_nodes(place or folder, nodes, http, allow_files=allow_files, source=source)
@@ -129,13 +131,13 @@ def _up(
         from .grouping import form_groups  # Late, since it takes long.
 
         groups = form_groups(found, replicas, _STARTED_S)
-    count = "1 node serves" if len(found) == 1 else f"{len(found)} nodes serve"
+    count = "1 node ready" if len(found) == 1 else f"{len(found)} nodes ready"
     print(f"{count} after {time.monotonic() - started_at:.1f} s. Connect to any of them:")
     print_table((node.name, _psql(node.settings), _duckraft(node.settings)) for node in found)
     if groups:
-        print(f"Tables with SHARD BY are spread over {', '.join(groups)}")
+        print(f"Tables with SHARD BY are distributed across {', '.join(groups)}")
     if found and (page := found[0].settings.get("http")):
-        print(f"See how they are: http://{page}")
+        print(f"Dashboard: http://{page}")
     for node in removed:
         removal = _removal_of(node)
         print(f"{removal.message}. {removal.hint}")
@@ -145,9 +147,9 @@ def _up(
 @_folder_option
 @_telling_errors
 def _status(folder: Path) -> None:
-    """Tell how the nodes are.
+    """Show the status of the nodes.
 
-    Which ones run, which one is the primary, and where clients connect.
+    Lists the state, role and client addresses of each node.
     """
     nodes = find_nodes(folder)
     roles = _roles(nodes)
@@ -173,9 +175,9 @@ def _status(folder: Path) -> None:
 @_folder_option
 @_telling_errors
 def _start(name: str, folder: Path) -> None:
-    """Start a node again.
+    """Start a stopped or killed node.
 
-    It was stopped or killed, and serves when this ends.
+    Waits until the node accepts connections.
     """
     node = find_node(folder, name)
     if not node.was_removed:
@@ -183,7 +185,7 @@ def _start(name: str, folder: Path) -> None:
         wait_until_they_serve([node], _STARTED_S)
     if node.was_removed:
         raise _removal_of(node)
-    print(f"{name} serves")
+    print(f"{name} is ready")
 
 
 @cluster_command.command("stop")
@@ -191,7 +193,7 @@ def _start(name: str, folder: Path) -> None:
 @_folder_option
 @_telling_errors
 def _stop(name: str | None, folder: Path) -> None:
-    """Stop all nodes in order, or the one of this name."""
+    """Shut down all nodes, or the named node, gracefully."""
     nodes = find_nodes(folder) if name is None else [find_node(folder, name)]
     for node in nodes:
         _send(node, signal.SIGCONT)  # One that is paused would not hear that it is to stop.
@@ -204,7 +206,7 @@ def _stop(name: str | None, folder: Path) -> None:
 @_folder_option
 @_telling_errors
 def _kill(name: str, folder: Path) -> None:
-    """End a node at once, as a crash would (SIGKILL)."""
+    """Kill a node to simulate a crash (SIGKILL)."""
     node = find_node(folder, name)
     _send_or_refuse(node, signal.SIGKILL)
     _wait_for_end([node], _KILLED_S)
@@ -215,9 +217,9 @@ def _kill(name: str, folder: Path) -> None:
 @_folder_option
 @_telling_errors
 def _pause(name: str, folder: Path) -> None:
-    """Have a node hang until it is resumed.
+    """Pause a node to simulate a hang.
 
-    Its process is there, and does nothing (SIGSTOP).
+    The process is suspended (SIGSTOP) until the node is resumed.
     """
     _send_or_refuse(find_node(folder, name), signal.SIGSTOP)
 
@@ -227,7 +229,7 @@ def _pause(name: str, folder: Path) -> None:
 @_folder_option
 @_telling_errors
 def _resume(name: str, folder: Path) -> None:
-    """Let a paused node go on."""
+    """Resume a paused node."""
     _send_or_refuse(find_node(folder, name), signal.SIGCONT)
 
 
@@ -237,10 +239,10 @@ def _resume(name: str, folder: Path) -> None:
 @click.option(
     "-n", "--lines", "count", default=50, show_default=True, type=click.IntRange(min=0), metavar="N"
 )
-@click.option("-f", "--follow", is_flag=True, help="Go on with what comes, until Ctrl-C.")
+@click.option("-f", "--follow", is_flag=True, help="Keep printing new log lines until Ctrl-C.")
 @_telling_errors
 def _logs(name: str, folder: Path, count: int, follow: bool) -> None:
-    """Show the end of a node's log."""
+    """Show the last lines of a node's log."""
     node = find_node(folder, name)
     text, end = node.read_log(count)
     _print_log(text)
@@ -261,8 +263,8 @@ def _removal_of(node: LocalNode) -> OperationalError:
     return OperationalError(
         f"node {node.name} was removed from the cluster",
         sqlstate="55000",
-        hint=f"Remove {node.settings['data']}, and it joins as a new one; "
-        f"remove {node.configuration_path} as well to be without it.",
+        hint=f"Delete {node.settings['data']} to let it join as a new node. To drop the node for good, also "
+        f"delete {node.configuration_path}.",
     )
 
 
@@ -274,9 +276,9 @@ def _send(node: LocalNode, number: signal.Signals) -> bool:
 def _send_or_refuse(node: LocalNode, number: signal.Signals) -> None:
     if not _send(node, number):
         raise OperationalError(
-            f"node {node.name} does not run",
+            f"node {node.name} is not running",
             sqlstate="55000",
-            hint=f"`duckraft cluster start {node.name}` starts it.",
+            hint=f"Start it with `duckraft cluster start {node.name}`.",
         )
 
 
@@ -285,9 +287,9 @@ def _wait_for_end(nodes: Sequence[LocalNode], timeout_s: float) -> None:
     for node in nodes:
         if node.process is not None and not node.process.wait(max(0.0, deadline - time.monotonic())):
             raise OperationalError(
-                f"node {node.name} still runs after {timeout_s:g} s",
+                f"node {node.name} is still running after {timeout_s:g} s",
                 sqlstate="57014",
-                hint=f"`duckraft cluster kill {node.name}` ends it at once.",
+                hint=f"Use `duckraft cluster kill {node.name}` to stop it immediately.",
             )
 
 

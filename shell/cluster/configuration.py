@@ -39,7 +39,7 @@ def read_file(path: Path) -> dict[str, Any]:
     try:
         found = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise _wrong(path, str(error), "See https://toml.io for how TOML is written.") from None
+        raise _wrong(path, str(error), "See https://toml.io for the TOML syntax.") from None
     return {key: _read_value(path, key, value) for key, value in found.items()}
 
 
@@ -47,8 +47,8 @@ def _read_value(path: Path, key: str, value: Any) -> Any:
     setting = SETTINGS.get(key)
     if setting is None:
         close = get_close_matches(key.replace("-", "_"), SETTINGS, n=1)
-        hint = f'Did you mean "{close[0]}"?' if close else f"There are: {', '.join(SETTINGS)}."
-        raise _wrong(path, f'there is no setting "{key}"', hint)
+        hint = f'Did you mean "{close[0]}"?' if close else f"Available settings: {', '.join(SETTINGS)}."
+        raise _wrong(path, f'unrecognized setting "{key}"', hint)
     kind = setting.kind
     values = value if kind.is_list else [value]
     # The types as they are: for Python, true is a number, too.
@@ -145,18 +145,18 @@ def _tls(values: Mapping[str, Any]) -> NodeTls | None:
         return NodeTls(certificate, key, authority)
     if certificate or key or authority:
         raise ProgrammingError(
-            "encryption between nodes needs --node-tls-certificate, --node-tls-key and --node-tls-ca",
+            "encryption between nodes requires --node-tls-certificate, --node-tls-key and --node-tls-ca",
             sqlstate="22023",
-            hint="Each node shows its certificate to the others, and looks who has signed theirs.",
+            hint="Each node presents its own certificate and verifies those of the other nodes against the CA.",
         )
     return None
 
 
 def _missing(setting: Setting, file: Path | None) -> ProgrammingError:
     return ProgrammingError(
-        f"{setting.option} is needed",
+        f"{setting.option} is required",
         sqlstate="22023",
-        hint=f'Give it, or write {setting.name} = "…" into {file or "a file for --config"}.',
+        hint=f"""Pass the option, or set {setting.name} = "…" in {file or "a --config file"}.""",
     )
 
 

@@ -66,8 +66,8 @@ def _form(guest: Guest, nodes: Sequence[LocalNode], replicas: int, timeout_s: fl
             return [f"{name} ({', '.join(members)})" for name, members, *_ in groups]
         if time.monotonic() > deadline:
             raise OperationalError(
-                f"the groups of nodes are not complete after {timeout_s:g} s",
+                f"replication groups are not ready after {timeout_s:g} s",
                 sqlstate="57P03",
-                hint="SHOW GROUPS tells when they are; the logs of the nodes tell what holds them up.",
+                hint="Check their progress with SHOW GROUPS, and see the node logs for the cause.",
             )
         time.sleep(_LOOK_S)

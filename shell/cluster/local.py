@@ -48,7 +48,7 @@ _LINE_BYTES = 1000
 """More than most lines of a log have."""
 
 _CONFIGURATION = """\
-# Node {name} of a cluster on this machine; see docs/settings.md. Paths are meant from here.
+# Node {name} of a local cluster; see docs/settings.md. Paths are relative to this file.
 name = "{name}"
 data = "{name}"
 secret_file = "{secret}"
@@ -172,9 +172,9 @@ def find_nodes(folder: Path) -> list[LocalNode]:
     nodes = _nodes(folder)
     if not nodes:
         raise ProgrammingError(
-            f'there is no cluster in "{folder}"',
+            f'no cluster found in "{folder}"',
             sqlstate="58P01",
-            hint="`duckraft cluster up` makes one; name its directory if it is another.",
+            hint="Create one with `duckraft cluster up`, or specify the cluster directory with --dir.",
         )
     return nodes
 
@@ -186,7 +186,9 @@ def find_node(folder: Path, name: str) -> LocalNode:
         if node.name == name:
             return node
     names = ", ".join(node.name for node in nodes)
-    raise ProgrammingError(f'there is no node "{name}"', sqlstate="42704", hint=f"There are: {names}.")
+    raise ProgrammingError(
+        f'node "{name}" does not exist', sqlstate="42704", hint=f"Available nodes: {names}."
+    )
 
 
 def make_nodes(
@@ -210,9 +212,9 @@ def make_nodes(
         _check_source(source, nodes)
     if not nodes and folder.exists() and not (folder.is_dir() and _is_empty(folder)):
         raise ProgrammingError(
-            f'"{folder}" holds something else than a cluster',
+            f'directory "{folder}" is not empty and does not contain a cluster',
             sqlstate="58P01",
-            hint="Give the path of a new or empty directory. With --from, a cluster begins as a copy of a database.",
+            hint="Specify a new or empty directory. Use --from to initialize a cluster with a copy of a database.",
         )
     make_directory(folder)
     with _locked(folder):
@@ -226,9 +228,9 @@ def make_nodes(
         if len(nodes) >= wanted and (http is not None or allow_files):
             changed = "http" if http is not None else "allow_files"
             raise ProgrammingError(
-                "the nodes are there already, and keep their settings",
+                "cannot change the settings of existing nodes",
                 sqlstate="22023",
-                hint=f"Change {changed} in {nodes[0].configuration_path}, then stop and start the node.",
+                hint=f"Change {changed} in {nodes[0].configuration_path}, then restart the node.",
             )
         while len(nodes) < wanted:
             nodes.append(
@@ -252,10 +254,10 @@ def wait_until_they_serve(nodes: Sequence[LocalNode], timeout_s: float) -> None:
                 raise OperationalError(
                     f"node {node.name} is paused",
                     sqlstate="57P03",
-                    hint=f"`duckraft cluster resume {node.name}` lets it go on.",
+                    hint=f"Resume it with `duckraft cluster resume {node.name}`.",
                 )
             if time.monotonic() > deadline:
-                raise _not_serving(node, f"does not serve after {timeout_s:g} s")
+                raise _not_serving(node, f"is not ready after {timeout_s:g} s")
             time.sleep(_LOOK_S)
 
 
@@ -267,9 +269,9 @@ def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
         check_source(source)
     elif all(node.settings.get("from") != source for node in nodes):
         raise ProgrammingError(
-            f'there is a cluster in "{nodes[0].folder}" already, which keeps its database',
+            f'cannot use --from: a cluster already exists in "{nodes[0].folder}"',
             sqlstate="22023",
-            hint="Give the new one a directory of its own.",
+            hint="Use a different directory for the new cluster.",
         )
 
 
@@ -333,6 +335,6 @@ def _not_serving(node: LocalNode, what: str) -> OperationalError:
     return OperationalError(
         f"node {node.name} {what}",
         sqlstate="57P03",
-        detail=f"The end of {node.log_path}:\n{node.read_log(_LOG_LINES)[0].rstrip()}",
-        hint="`duckraft cluster status` tells how the others are.",
+        detail=f"Last lines of {node.log_path}:\n{node.read_log(_LOG_LINES)[0].rstrip()}",
+        hint="Check the other nodes with `duckraft cluster status`.",
     )

@@ -74,9 +74,7 @@ def _log_end_of_thread(about: threading.ExceptHookArgs) -> None:
     if about.exc_value is None or isinstance(about.exc_value, SystemExit):
         return
     name = "" if about.thread is None else about.thread.name
-    log.error(
-        "the thread %s has failed", name, exc_info=(about.exc_type, about.exc_value, about.exc_traceback)
-    )
+    log.error("thread %s failed", name, exc_info=(about.exc_type, about.exc_value, about.exc_traceback))
 
 
 def _written(value: str) -> str:

@@ -40,5 +40,5 @@ def ask(address: str, sql: str, timeout_s: float) -> list[list[Any]]:
     except (OSError, ValueError) as error:
         reason = str(error)
     else:
-        reason = "it hung up"
-    raise OperationalError(f"no answer from {address}: {reason}", sqlstate="08001", retryable=True)
+        reason = "connection closed"
+    raise OperationalError(f"no response from {address}: {reason}", sqlstate="08001", retryable=True)

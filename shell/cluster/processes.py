@@ -96,8 +96,8 @@ def check_system() -> None:
     """Raise NotSupportedError where processes cannot be known again."""
     if not hasattr(os, "pidfd_open") or not Path("/proc/self/stat").exists():
         raise NotSupportedError(
-            "`duckraft cluster` needs Linux",
-            hint="Start each node by `duckraft start` in a terminal of its own.",
+            "`duckraft cluster` requires Linux",
+            hint="Run `duckraft start` for each node in a separate terminal.",
         )
 
 

@@ -33,7 +33,7 @@ class _NodeName(_TextType):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """Names stand in SQL, in file names and in logs."""
         if not _NAME.fullmatch(value):
-            self.fail(f'"{value}" is no name: up to 63 letters, digits, ".", "-" and "_"', param, ctx)
+            self.fail(f'invalid name "{value}": use up to 63 letters, digits, ".", "-" and "_"', param, ctx)
         return str(value)
 
 
@@ -59,7 +59,7 @@ class _Address(_TextType):
         except ProgrammingError as error:
             self.fail(error.message, param, ctx)
         if address.path and not self._takes_path:
-            self.fail(f'"{value}" is no HOST:PORT', param, ctx)
+            self.fail(f'invalid address "{value}": expected HOST:PORT', param, ctx)
         return str(address)
 
 
@@ -77,7 +77,7 @@ class _EndPoints(_TextType):
             for url in urls:
                 check_url(url)
         except ProgrammingError as error:
-            self.fail(f"{error.message}: write it as http://HOST:PORT", param, ctx)
+            self.fail(f"{error.message}: expected http://HOST:PORT", param, ctx)
         return ",".join(urls)
 
 
@@ -95,18 +95,18 @@ class Kind:
     is_list: bool = False
 
 
-NAME = Kind("a text", "NAME", _NodeName())
-TEXT = Kind("a text", "TEXT", click.STRING)
-ADDRESS = Kind('a text "HOST:PORT"', "HOST:PORT", _Address())
-ADDRESSES = Kind('a list of texts "HOST:PORT"', "HOST:PORT", _Address(takes_several=True), is_list=True)
+NAME = Kind("a string", "NAME", _NodeName())
+TEXT = Kind("a string", "TEXT", click.STRING)
+ADDRESS = Kind('a "HOST:PORT" string', "HOST:PORT", _Address())
+ADDRESSES = Kind('a list of "HOST:PORT" strings', "HOST:PORT", _Address(takes_several=True), is_list=True)
 LISTENERS = Kind(
-    'a list of texts "HOST:PORT" or "unix:PATH"', "ADDRESS", _Address(takes_path=True), is_list=True
+    'a list of "HOST:PORT" or "unix:PATH" strings', "ADDRESS", _Address(takes_path=True), is_list=True
 )
-END_POINTS = Kind('a list of texts "http://HOST:PORT"', "URL", _EndPoints(), is_list=True)
-FILE = Kind("a text, the path of a file", "FILE", click.Path(path_type=Path))
-DIRECTORY = Kind("a text, the path of a directory", "DIR", click.Path(path_type=Path))
+END_POINTS = Kind('a list of "http://HOST:PORT" strings', "URL", _EndPoints(), is_list=True)
+FILE = Kind("a file path", "FILE", click.Path(path_type=Path))
+DIRECTORY = Kind("a directory path", "DIR", click.Path(path_type=Path))
 DIALECT = Kind('"duckdb" or "postgresql"', "duckdb/postgresql", click.Choice([one.value for one in Dialect]))
-COUNT = Kind("a whole number from 1", "N", click.IntRange(min=1), (int,))
+COUNT = Kind("a positive integer", "N", click.IntRange(min=1), (int,))
 SECONDS = Kind("a number of seconds", "SECONDS", click.FloatRange(min=0), (int, float))
 SWITCH = Kind("true or false", "", click.BOOL, (bool,))
 
@@ -134,7 +134,7 @@ class Setting:
     @property
     def shown_default(self) -> str:
         """What holds if nothing is given."""
-        return "needed" if self.is_needed else self.unless_given or _in_words(self.default)
+        return "required" if self.is_needed else self.unless_given or _in_words(self.default)
 
     @property
     def variable(self) -> str:
@@ -143,130 +143,159 @@ class Setting:
 
 
 GROUPS: dict[str, tuple[Setting, ...]] = {
-    "The node": (
-        Setting("name", NAME, "The name of the node, unique in the cluster.", is_needed=True),
-        Setting(
-            "data", DIRECTORY, "The directory of its data, which is made if it is not there.", is_needed=True
-        ),
+    "Node": (
+        Setting("name", NAME, "Node name, unique within the cluster.", is_needed=True),
+        Setting("data", DIRECTORY, "Data directory. Created if it does not exist.", is_needed=True),
         Setting(
             "from",
             DIRECTORY,
-            "A database, such as a restored one, with a copy of which a new node founds its cluster. A node that "
-            "joins, or has data, ignores it.",
+            "Database to copy when this node creates a new cluster, such as a restored backup. Ignored if "
+            "the node joins a cluster or already has data.",
             unless_given="an empty database",
         ),
-        Setting("zone", TEXT, "Where it stands: a data centre, a rack.", unless_given="none"),
-        Setting("shards", COUNT, "Shards of the tables of a new database that name none.", unless_given="4"),
-        Setting("threads", COUNT, "Threads of DuckDB.", unless_given="one for each core"),
+        Setting("zone", TEXT, "Location of the node, such as a data center or rack.", unless_given="none"),
+        Setting("shards", COUNT, "Default shard count for tables in a new database.", unless_given="4"),
+        Setting("threads", COUNT, "Number of DuckDB threads.", unless_given="one per core"),
         Setting(
             "memory_limit",
             TEXT,
-            "Memory of DuckDB, such as 4GB, shared with the processes of its groups.",
-            unless_given="80 % of the machine's memory",
+            "DuckDB memory limit, such as 4GB. Shared with the node's replication group processes.",
+            unless_given="80% of the machine's memory",
         ),
     ),
-    "The cluster": (
-        Setting("listen", ADDRESS, "Where the other nodes connect.", "127.0.0.1:5434"),
+    "Cluster": (
+        Setting("listen", ADDRESS, "Address to listen on for other nodes.", "127.0.0.1:5434"),
         Setting(
             "advertise",
             ADDRESS,
-            "Where the others reach it, if that is another address.",
-            unless_given="as `listen`",
+            "Address that other nodes use to reach this node.",
+            unless_given="same as `listen`",
         ),
         Setting(
             "join",
             ADDRESSES,
-            "Nodes of the cluster that a new node joins; one that can be reached is enough. Without any, it founds a "
-            "cluster.",
+            "Addresses of existing nodes through which a new node joins the cluster; one reachable node is "
+            "enough. If omitted, a new node creates a cluster.",
             (),
             "none",
         ),
         Setting(
             "secret_file",
             FILE,
-            "The secret that the nodes share: at least 16 characters, readable by the owner alone. Without one, the "
-            "node that founds a cluster makes one.",
+            "File with the secret shared by all nodes: at least 16 characters, readable only by its owner. "
+            "If omitted, the node that creates the cluster generates one.",
             unless_given="`secret` in the data directory",
         ),
         Setting(
             "node_tls_certificate",
             FILE,
-            "Encrypts the links between nodes. PEM, with its chain.",
+            "TLS certificate for connections between nodes (PEM, with its chain).",
             unless_given="not encrypted",
         ),
-        Setting("node_tls_key", FILE, "Its key. PEM, readable by the owner alone.", unless_given="none"),
-        Setting("node_tls_ca", FILE, "Who signs the certificates of nodes. PEM.", unless_given="none"),
+        Setting(
+            "node_tls_key",
+            FILE,
+            "Private key for the node certificate (PEM, readable only by its owner).",
+            unless_given="none",
+        ),
+        Setting("node_tls_ca", FILE, "CA certificate for verifying other nodes (PEM).", unless_given="none"),
     ),
     "etcd": (
         Setting(
             "etcd",
             END_POINTS,
-            "The members of an etcd, version 3.4 or later, that keeps the coordination store.",
+            "Endpoints of an etcd cluster (3.4 or later) to use as the coordination store.",
             (),
-            "the nodes keep it themselves",
+            "the built-in store",
         ),
         Setting(
             "etcd_prefix",
             TEXT,
-            "What its keys begin with; each cluster has its own.",
+            "Prefix for etcd keys. Each cluster needs its own.",
             "duckraft/",
         ),
-        Setting("etcd_user", TEXT, "The user who logs in there.", unless_given="nobody"),
+        Setting("etcd_user", TEXT, "User name for etcd.", unless_given="none"),
         Setting(
             "etcd_password_file",
             FILE,
-            "The user's password, readable by the owner alone.",
+            "File with the etcd password, readable only by its owner.",
             unless_given="none",
         ),
         Setting(
             "etcd_tls_ca",
             FILE,
-            "Who signs the certificates of etcd. PEM.",
-            unless_given="whom the system trusts",
+            "CA certificate for verifying etcd (PEM).",
+            unless_given="the system's trusted CAs",
         ),
         Setting(
             "etcd_tls_certificate",
             FILE,
-            "Shown to an etcd that asks for one. PEM, with its chain.",
+            "Client certificate for etcd (PEM, with its chain).",
             unless_given="none",
         ),
-        Setting("etcd_tls_key", FILE, "Its key. PEM.", unless_given="none"),
+        Setting(
+            "etcd_tls_key", FILE, "Private key for the etcd client certificate (PEM).", unless_given="none"
+        ),
     ),
     "Clients": (
         Setting(
-            "postgres", LISTENERS, "Where clients of PostgreSQL connect.", (), "127.0.0.1:5432, if no `lines`"
+            "postgres",
+            LISTENERS,
+            "Addresses to listen on for PostgreSQL clients.",
+            (),
+            "127.0.0.1:5432, unless `lines` is set",
         ),
         Setting(
             "lines",
             LISTENERS,
-            "Where clients of the line protocol connect.",
+            "Addresses to listen on for line protocol clients.",
             (),
-            "127.0.0.1:5433, if no `postgres`",
+            "127.0.0.1:5433, unless `postgres` is set",
         ),
-        Setting("quack", LISTENERS, "Where DuckDBs attach, by Quack.", (), "nowhere"),
+        Setting(
+            "quack", LISTENERS, "Addresses to listen on for DuckDB clients (Quack protocol).", (), "disabled"
+        ),
         Setting(
             "http",
             ADDRESS,
-            "Where the page for browsers, metrics and health are.",
-            unless_given="nowhere",
+            "Address for the dashboard, metrics and health checks.",
+            unless_given="disabled",
         ),
         Setting(
             "dialect",
             DIALECT,
-            "The SQL of clients that set none.",
+            "Default SQL dialect for clients.",
             Dialect.DUCKDB.value,
         ),
-        Setting("max_connections", COUNT, "Clients at a time.", 1000),
-        Setting("idle_timeout", SECONDS, "Ends connections that are idle for longer.", unless_given="never"),
-        Setting("drain_timeout", SECONDS, "How long a stop waits for running statements.", 30.0),
-        Setting("tls_certificate", FILE, "Offers encryption. PEM, with its chain.", unless_given="none"),
-        Setting("tls_key", FILE, "Its key. PEM, readable by the owner alone.", unless_given="none"),
+        Setting("max_connections", COUNT, "Maximum number of concurrent client connections.", 1000),
         Setting(
-            "tls_client_ca", FILE, "Clients need a certificate that one of these signed.", unless_given="none"
+            "idle_timeout",
+            SECONDS,
+            "Close connections that are idle for longer than this.",
+            unless_given="never",
         ),
-        Setting("require_tls", SWITCH, "Refuses clients that come over TCP without TLS.", False),
-        Setting("allow_anyone", SWITCH, "Listens beyond this machine without users.", False),
-        Setting("allow_files", SWITCH, "Lets clients read and write files of this machine.", False),
+        Setting("drain_timeout", SECONDS, "How long a shutdown waits for running statements.", 30.0),
+        Setting(
+            "tls_certificate",
+            FILE,
+            "TLS certificate for client connections (PEM, with its chain).",
+            unless_given="none",
+        ),
+        Setting(
+            "tls_key",
+            FILE,
+            "Private key for the TLS certificate (PEM, readable only by its owner).",
+            unless_given="none",
+        ),
+        Setting(
+            "tls_client_ca",
+            FILE,
+            "Require client certificates signed by one of these CAs.",
+            unless_given="none",
+        ),
+        Setting("require_tls", SWITCH, "Reject TCP connections that do not use TLS.", False),
+        Setting("allow_anyone", SWITCH, "Allow listening on non-local addresses when no users exist.", False),
+        Setting("allow_files", SWITCH, "Allow clients to read and write files on this machine.", False),
     ),
 }
 """All settings, by what they are about."""

@@ -32,11 +32,11 @@ GROUP_PROGRAM = (sys.executable, "-P", "-m", "duckraft.shell.cluster.group_node"
 def _start(config: Path | None, **given: Any) -> int:
     """Run one node of a cluster.
 
-    Without --join, a node with a new directory founds a cluster, which is empty or a copy of --from; with it, it joins
-    one. A node that has data comes back to the cluster that it belongs to. SIGTERM and Ctrl-C stop it in order, a
-    second one at once.
+    A node with a new data directory joins the cluster given by --join. Without --join it creates a cluster, either
+    empty or as a copy of --from. A node with existing data rejoins its cluster. SIGTERM or Ctrl-C shuts the node down
+    gracefully; a second signal stops it immediately.
 
-    Everything but --config can stand in its file, too: docs/settings.md.
+    All other options can also be set in the --config file; see docs/settings.md.
     """
     try:
         chosen = node_options(given, config)
@@ -69,7 +69,7 @@ start_command = click.Command(
             ["--config"],
             type=click.Path(path_type=Path),
             metavar="FILE",
-            help="A file in TOML with settings. Options of the command line go before it.",
+            help="TOML configuration file. Command-line options take precedence.",
         ),
         *options(),
     ],

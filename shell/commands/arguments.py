@@ -67,5 +67,5 @@ def _unquoted(piece: re.Match[str], reading: Reading, output_of: Callable[[str],
     if piece["program"] is not None:
         return output_of(piece["program"])
     if piece[0] in "'\"`":
-        raise UnfinishedQuoteError(f"the quote {piece[0]} is not closed")
+        raise UnfinishedQuoteError(f"unterminated quote {piece[0]}")
     return piece[0]

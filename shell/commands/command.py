@@ -16,11 +16,11 @@ class Group(StrEnum):
     """The headings under which help and the reference list commands, in their order."""
 
     GENERAL = "General"
-    CATALOG = "What is in the database"
+    CATALOG = "Database objects"
     STATEMENTS = "Running statements"
     SCRIPTS = "Scripts and variables"
     FILES = "Files"
-    DISPLAY = "How results look"
+    DISPLAY = "Output formatting"
 
 
 class Reading(Enum):

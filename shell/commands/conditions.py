@@ -19,7 +19,7 @@ def is_true(text: str) -> bool:
     word = text.lower()
     if word in _TRUE or word in _FALSE:
         return word in _TRUE
-    raise CommandError(f'"{text}" is neither true nor false')
+    raise CommandError(f'invalid condition "{text}": expected true or false')
 
 
 def _if(shell: Interpreter, words: list[str]) -> None:
@@ -66,9 +66,9 @@ COMMANDS = (
         name="\\if",
         arguments="CONDITION",
         group=Group.SCRIPTS,
-        help="Run what follows, up to \\elif, \\else or \\endif, only if the condition is true.",
-        details="A condition is true, on, yes or 1, or false, off, no or 0; \\gset has the database decide.\n"
-        ":{?x} is true if the variable x is set. Conditions may stand inside a statement.",
+        help="Begin a conditional block, which ends at \\elif, \\else or \\endif.",
+        details="A condition is true, on, yes or 1, or false, off, no or 0. Use \\gset to compute one with a query.\n"
+        ":{?x} is true if the variable x is set. Conditional blocks can appear inside a statement.",
         example="\\if :{?schema} \\echo :schema \\endif",
         run=_if,
         complete=always(("true", "false")),
@@ -77,7 +77,7 @@ COMMANDS = (
         name="\\elif",
         arguments="CONDITION",
         group=Group.SCRIPTS,
-        help="Run what follows only if nothing since \\if was run and this condition is true.",
+        help="Begin an alternative block, which runs if its condition is the first true one.",
         example="\\elif :is_large",
         run=_elif,
         complete=always(("true", "false")),
@@ -85,14 +85,14 @@ COMMANDS = (
     Command(
         name="\\else",
         group=Group.SCRIPTS,
-        help="Run what follows only if nothing since \\if was run.",
+        help="Begin the final block, which runs if no condition was true.",
         example="\\else",
         run=_else,
     ),
     Command(
         name="\\endif",
         group=Group.SCRIPTS,
-        help="End what \\if has begun.",
+        help="End a conditional block.",
         example="\\endif",
         run=_endif,
     ),

@@ -21,9 +21,9 @@ def _tell(shell: Interpreter, _: list[str]) -> None:
     state = shell.session.transaction_state
     facts = [
         f"Connected to {_place(shell)}.",
-        "" if state == "none" else f"Its transaction is {state}.",
-        "It refuses changes." if shell.settings.read_only else "",
-        "It uses no files and programs." if shell.settings.safe else "",
+        "" if state == "none" else f"The transaction is {state}.",
+        "The session is read-only." if shell.settings.read_only else "",
+        "File access and external programs are disabled." if shell.settings.safe else "",
     ]
     shell.output.text(" ".join(filter(None, facts)))
 
@@ -37,7 +37,7 @@ def _place(shell: Interpreter) -> str:
 
 def _connect(shell: Interpreter, words: list[str]) -> None:
     if shell.session.transaction_state != "none":
-        raise CommandError("\\c would undo the transaction: COMMIT or ROLLBACK first")
+        raise CommandError("\\c would roll back the open transaction: COMMIT or ROLLBACK first")
     place = place_of(words[0]) if words else shell.place
     if not words or _is_open(shell, place):
         shell.connect(shell.database, shell.place)
@@ -49,7 +49,7 @@ def _connect(shell: Interpreter, words: list[str]) -> None:
 def _set_password(shell: Interpreter, words: list[str]) -> None:
     """As psql does: what is typed is shown nowhere, and does not leave this machine."""
     if not sys.stdin.isatty():
-        raise CommandError("\\password asks at a terminal; a script says ALTER USER … PASSWORD '…'")
+        raise CommandError("\\password requires a terminal; in a script, use ALTER USER … PASSWORD '…'")
     from getpass import getpass
     from urllib.parse import unquote, urlsplit
 
@@ -59,13 +59,13 @@ def _set_password(shell: Interpreter, words: list[str]) -> None:
     own = unquote(urlsplit(str(shell.place)).username or "")
     user = words[0] if words else own
     if not user:
-        raise CommandError("nobody logs in to a database of this process: name a user, as in \\password ada")
+        raise CommandError("an in-process database has no current user: specify one, as in \\password ada")
     try:
-        password, again = getpass(f"New password for {user}: "), getpass("Once more: ")
+        password, again = getpass(f"New password for {user}: "), getpass("Enter it again: ")
     except EOFError:
         password = again = ""
     if again != password or not password:
-        raise CommandError("that was not the same password twice: nothing was changed")
+        raise CommandError("passwords did not match: nothing was changed")
     shell.execute(f"ALTER USER {quote_identifier(user)} PASSWORD {quote_string(str(Verifier.of(password)))}")
     if user == own and isinstance(shell.database, RemoteDatabase):
         shell.database.use_password(password)
@@ -82,7 +82,7 @@ COMMANDS = (
     Command(
         name="\\conninfo",
         group=Group.GENERAL,
-        help="Show which database this is, and what the session may do.",
+        help="Show the current connection and its restrictions.",
         example="\\conninfo",
         run=_tell,
     ),
@@ -91,8 +91,8 @@ COMMANDS = (
         aliases=("\\connect", ".open"),
         arguments="[DATABASE]",
         group=Group.GENERAL,
-        help="Open another database: a directory, a server's URL or :memory:; alone, a new session.",
-        details="If that fails, the connection stays as it is.",
+        help="Connect to a directory, a server URL or :memory:; with no argument, start a new session.",
+        details="If connecting fails, the current connection is kept.",
         example="\\c duckraft://ada@db.example.com",
         leaves_database=True,
         run=_connect,
@@ -102,7 +102,7 @@ COMMANDS = (
         name="\\password",
         arguments="[USER]",
         group=Group.GENERAL,
-        help="Ask for a new password of a user, or of your own, and set it.",
+        help="Prompt for a new password for a user (default: yourself) and set it.",
         example="\\password ada",
         run=_set_password,
     ),

@@ -96,7 +96,7 @@ def _unquoted(string: Lexeme) -> str:
 def _copy(shell: Interpreter, words: list[str]) -> None:
     copy = parse_copy(words[0])
     if copy.target == _INPUT and shell.source.name == "<stdin>":
-        raise CommandError("\\copy: standard input is the script itself")
+        raise CommandError("\\copy: cannot read rows from standard input while the script is read from it")
     with _opened(copy) as path:
         if copy.into_table and copy.target.startswith(_STREAMS) and not Path(path).stat().st_size:
             shell.output.notice("COPY 0")  # DuckDB takes nothing at all for a file that is broken.
@@ -120,7 +120,7 @@ def _opened(copy: Copy) -> Iterator[str]:
         with NamedTemporaryFile() as file:
             if copy.target == _INPUT:
                 if sys.stdin.isatty():
-                    sys.stderr.write("Type the rows as CSV, and Ctrl-D on a line of its own.\n")
+                    sys.stderr.write("Enter the rows as CSV. End with Ctrl-D on a line by itself.\n")
                     file.write(sys.stdin.buffer.read())  # To the first Ctrl-D; the other way takes two.
                 else:
                     shutil.copyfileobj(sys.stdin.buffer, file)
@@ -128,7 +128,9 @@ def _opened(copy: Copy) -> Iterator[str]:
             else:
                 done = subprocess.run(copy.target[1:], shell=True, stdout=file, check=False)
                 if done.returncode:
-                    raise CommandError(f"\\copy: the program ended with {done.returncode}, nothing is copied")
+                    raise CommandError(
+                        f"\\copy: program exited with code {done.returncode}; nothing was copied"
+                    )
             yield file.name
     elif copy.target.startswith("|"):
         destination = Destination(copy.target)
@@ -237,7 +239,7 @@ COMMANDS = (
         name="\\copy",
         arguments="TABLE|(QUERY) ...",
         group=Group.FILES,
-        help="Copy a file of this machine into a table, or rows into a file.",
+        help="Copy a client-side file into a table, or rows to a client-side file.",
         details="\\copy TABLE [(COLUMNS)] FROM FILE [(OPTIONS)]\n\\copy TABLE|(QUERY) TO FILE [(OPTIONS)]\n"
         "FILE may be PROGRAM 'command', STDIN or STDOUT. The options are those of COPY.",
         example="\\copy flights TO flights.csv",
@@ -250,7 +252,7 @@ COMMANDS = (
         name=".import",
         arguments="FILE TABLE",
         group=Group.FILES,
-        help="Copy a file of this machine into a table, which is made if there is none.",
+        help="Import a client-side file into a table, creating the table if needed.",
         example=".import flights.csv flights",
         leaves_database=True,
         run=_import,

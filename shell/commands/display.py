@@ -28,7 +28,7 @@ def switched(words: Sequence[str], before: bool) -> bool:
     try:
         return _STATES[words[0].lower()]
     except KeyError:
-        raise CommandError(f"{words[0]} is neither on nor off") from None
+        raise CommandError(f"invalid value {words[0]}: expected on or off") from None
 
 
 def _set_timing(shell: Interpreter, words: list[str]) -> None:
@@ -53,7 +53,7 @@ def _set_format(shell: Interpreter, words: list[str]) -> None:
     if words:
         name = ALIASES.get(words[0].lower(), words[0].lower())
         if name not in _FORMATS:
-            raise CommandError(f"unknown format {words[0]}: known are {', '.join(_FORMATS)}")
+            raise CommandError(f"unknown format {words[0]}: available formats are {', '.join(_FORMATS)}")
         shell.settings.format, shell.settings.expanded = name, False
         shell.settings.insert_into = table_name(words[1]) if len(words) > 1 else None
     shell.output.notice(f"Output format is {shell.settings.effective_format}.")
@@ -61,35 +61,37 @@ def _set_format(shell: Interpreter, words: list[str]) -> None:
 
 def _set_null(shell: Interpreter, words: list[str]) -> None:
     shell.settings.null = words[0] if words else None
-    shown = "what the format prints" if shell.settings.null is None else f"'{shell.settings.null}'"
+    shown = "the format's default" if shell.settings.null is None else f"'{shell.settings.null}'"
     shell.output.notice(f"NULL is shown as {shown}.")
 
 
 def _set_separator(shell: Interpreter, words: list[str]) -> None:
     separator = "\t" if words == ["\\t"] else "".join(words)
     if len(separator) != 1 or separator.isalnum() or separator in '"+-.\r\n':
-        raise CommandError("a separator is one character that no number has, in quotes: \\pset separator ';'")
+        raise CommandError(
+            "the separator must be a single quoted character that cannot occur in a number: \\pset separator ';'"
+        )
     shell.settings.separator = separator
-    shell.output.notice(f"Values of csv are parted by '{''.join(words)}'.")
+    shell.output.notice(f"CSV field separator is '{''.join(words)}'.")
 
 
 def _set_formulas(shell: Interpreter, words: list[str]) -> None:
     shell.settings.formulas = switched(words, shell.settings.formulas)
-    kept = "are left as they are" if shell.settings.formulas else "have a ' in front"
-    shell.output.notice(f"Texts in csv that a spreadsheet would compute {kept}.")
+    kept = "are left unchanged" if shell.settings.formulas else "are prefixed with '"
+    shell.output.notice(f"CSV values that look like spreadsheet formulas {kept}.")
 
 
 def _set_pager(shell: Interpreter, words: list[str]) -> None:
     if words:
         if words[0] not in _PAGER:
-            raise CommandError(f"{words[0]} is none of {', '.join(_PAGER)}")
+            raise CommandError(f"invalid value {words[0]}: expected one of {', '.join(_PAGER)}")
         shell.settings.pager = words[0]
     shell.output.notice(f"Pager is {shell.settings.pager}.")
 
 
 def _set_max_rows(shell: Interpreter, words: list[str]) -> None:
     if words and not words[0].isdecimal():
-        raise CommandError(f"{words[0]} is not a number of rows")
+        raise CommandError(f"invalid row count: {words[0]}")
     shell.settings.max_rows = int(words[0]) if words else None
     shown = {None: "as many rows as fit", 0: "all rows"}
     rows = shell.settings.max_rows
@@ -99,7 +101,7 @@ def _set_max_rows(shell: Interpreter, words: list[str]) -> None:
 def _set_theme(shell: Interpreter, words: list[str]) -> None:
     if words:
         if words[0] not in THEMES:
-            raise CommandError(f"{words[0]} is none of {', '.join(THEMES)}")
+            raise CommandError(f"invalid value {words[0]}: expected one of {', '.join(THEMES)}")
         shell.settings.theme = words[0]
     shell.output.notice(f"The theme is {shell.settings.theme}.")
 
@@ -120,7 +122,7 @@ _OPTIONS: dict[str, tuple[Callable[[Interpreter, list[str]], None], tuple[str, .
 """What sets each option, and the values that Tab offers."""
 
 
-_WITHOUT_VALUE = {"expanded": "auto", "null": "(what the format prints)", "max_rows": "(as many as fit)"}
+_WITHOUT_VALUE = {"expanded": "auto", "null": "(the format's default)", "max_rows": "(as many as fit)"}
 
 
 def _shown(name: str, value: bool | str | int | None) -> str:
@@ -137,7 +139,7 @@ def _set_option(shell: Interpreter, words: list[str]) -> None:
         shell.output.text("\n".join(lines))
         return
     if words[0] not in _OPTIONS:
-        raise CommandError(f"unknown option {words[0]}: known are {', '.join(_OPTIONS)}")
+        raise CommandError(f"unknown option {words[0]}: available options are {', '.join(_OPTIONS)}")
     if len(words) > 2 and words[:2] != ["format", "insert"]:
         raise CommandError(f"{words[0]} takes one value")
     set_it, _ = _OPTIONS[words[0]]
@@ -158,7 +160,7 @@ COMMANDS = (
         aliases=(".timer",),
         arguments="[on|off]",
         group=Group.DISPLAY,
-        help="Show after each statement how long it took.",
+        help="Show how long each statement takes.",
         example="\\timing on",
         run=_set_timing,
         complete=always(SWITCH),
@@ -167,7 +169,7 @@ COMMANDS = (
         name="\\x",
         arguments="[on|off|auto]",
         group=Group.DISPLAY,
-        help="Show one value a line in place of a table; auto: where a table is too wide.",
+        help="Use expanded output, one value per line; auto: only when a table is too wide.",
         example="\\x auto",
         run=_set_expanded,
         complete=always(_EXPANDED),
@@ -177,16 +179,16 @@ COMMANDS = (
         aliases=(".show",),
         arguments="[OPTION [VALUE ...]]",
         group=Group.DISPLAY,
-        help="Set an option of the output; alone, list the options and their values.",
-        details=f"format: {', '.join(_FORMATS)}; behind insert may stand a table\n"
-        "null: the text for NULL; without one, what the format prints\n"
-        "separator: the character between values of csv, in quotes, such as ';' or '\\t'\n"
-        "formulas: off puts a ' before texts in csv that a spreadsheet would compute\n"
-        "expanded: one value a line in place of a table, on, off or auto\nheader: the names of the columns, on or off\n"
-        "pager: for what is longer than the terminal, on or off; always for all\n"
-        "max_rows: that a table in a terminal shows, 0 for all; without one, as many as fit\n"
-        "theme: colours for a background that is dark or light, or mono for none\n"
-        ".mode, .nullvalue and .headers set the same.",
+        help="Set an output option; with no argument, list all options and their values.",
+        details=f"format: {', '.join(_FORMATS)}; insert can be followed by a table name\n"
+        "null: string to print for NULL; with no value, the format's default\n"
+        "separator: CSV field separator, in quotes, such as ';' or '\\t'\n"
+        "formulas: off prefixes CSV values that look like spreadsheet formulas with '\n"
+        "expanded: one value per line (on, off or auto)\nheader: print column names (on or off)\n"
+        "pager: page output that does not fit the terminal (on or off), or all output (always)\n"
+        "max_rows: maximum rows shown in a terminal, 0 for all; with no value, as many as fit\n"
+        "theme: colors for a dark or light background, or mono for no colors\n"
+        ".mode, .nullvalue and .headers set the same options.",
         example="\\pset format csv",
         run=_set_option,
         complete=_complete_option,

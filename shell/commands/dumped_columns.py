@@ -108,6 +108,6 @@ def _variant(query: Query, table: str, name: str) -> Dumped:
 
 def _no_text(table: str, name: str) -> NotSupportedError:
     return NotSupportedError(
-        f"column {name} of {table} has lists or structs inside of a VARIANT, which no text tells exactly",
-        hint="EXPORT DATABASE keeps them.",
+        f"cannot dump column {name} of {table}: lists and structs inside a VARIANT have no exact text form",
+        hint="Use EXPORT DATABASE instead.",
     )

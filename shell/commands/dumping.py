@@ -48,7 +48,7 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
         f"SELECT kind, schema_name, name, sql FROM duckraft.definitions WHERE {condition} ORDER BY position"
     )
     if words and not found:
-        raise CommandError(f"there is nothing called {words[0]}")
+        raise CommandError(f"no object matches {words[0]}")
     for kind, *_, sql in found:
         if kind not in _BEHIND_ROWS:
             shell.output.text(str(sql))
@@ -129,8 +129,9 @@ COMMANDS = (
         name=".schema",
         arguments="[PATTERN]",
         group=Group.CATALOG,
-        help="Print the definitions of everything, as statements.",
-        details="With a pattern: the tables, views, macros, types and sequences whose names fit, and their indexes.",
+        help="Print the DDL for all objects.",
+        details="With a pattern, print only the matching tables, views, macros, types and sequences, and their "
+        "indexes.",
         example=".schema flights",
         reading=Reading.NAMES,
         run=_print_schema,
@@ -140,10 +141,9 @@ COMMANDS = (
         name=".dump",
         arguments="[PATTERN]",
         group=Group.CATALOG,
-        help="Print the definitions of everything with its rows, as statements.",
-        details="duckraft old -c .dump > all.sql; duckraft new -f all.sql\n"
-        "With a pattern, what .schema prints for it, and the rows of its tables.\n"
-        "EXPORT DATABASE is faster for many rows.",
+        help="Print the DDL and data of all objects as SQL statements.",
+        details="duckraft old -c .dump > all.sql; duckraft new -f all.sql\nWith a pattern, print the same objects as "
+        ".schema, and the rows of those tables.\nEXPORT DATABASE is faster for large tables.",
         example=".dump flights",
         reading=Reading.NAMES,
         run=_dump,

@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 
 def _edit(shell: Interpreter, words: list[str]) -> None:
     if not shell.output.interactive:
-        raise CommandError("\\e puts a text at the prompt, and there is none")
+        raise CommandError("\\e is available only in an interactive shell")
     if shell.settings.safe:
-        raise CommandError("\\e runs no editor for a shell with --safe")
+        raise CommandError("\\e is not allowed with --safe")
     if words:
         shell.next_input = _edited(Path(words[0]).expanduser())
         return
@@ -38,13 +38,13 @@ def _edited(path: Path) -> str:
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
     code = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode
     if code:
-        raise CommandError(f"{editor} ended with the exit code {code}; nothing was taken over")
+        raise CommandError(f"{editor} exited with code {code}; the edit was discarded")
     return read_script(path).rstrip()
 
 
 def _set_vi(shell: Interpreter, words: list[str]) -> None:
     shell.settings.vi = switched(words, bool(shell.settings.vi))
-    shell.output.notice(f"Keys are those of {'vi' if shell.settings.vi else 'emacs'}.")
+    shell.output.notice(f"Editing mode is {('vi' if shell.settings.vi else 'emacs')}.")
 
 
 COMMANDS = (
@@ -53,7 +53,7 @@ COMMANDS = (
         aliases=("\\edit", ".edit"),
         arguments="[FILE]",
         group=Group.STATEMENTS,
-        help="Edit the statement before it, or a file, in $VISUAL or $EDITOR, for the next prompt.",
+        help="Edit the query buffer or a file in $VISUAL or $EDITOR, and load it at the next prompt.",
         example="\\e",
         run=_edit,
         complete=always(Names.FILES),
@@ -62,8 +62,8 @@ COMMANDS = (
         name="\\vi",
         arguments="[on|off]",
         group=Group.GENERAL,
-        help="Edit lines with the keys of vi, or of emacs.",
-        details="Unless it is given, `set editing-mode vi` in readline's ~/.inputrc counts.",
+        help="Use vi key bindings (on) or emacs key bindings (off).",
+        details="The default follows `set editing-mode vi` in readline's ~/.inputrc.",
         example="\\vi on",
         run=_set_vi,
         complete=always(SWITCH),

@@ -45,7 +45,7 @@ def _write_next(shell: Interpreter, words: list[str]) -> None:
 
 def _run_before(shell: Interpreter, words: list[str]) -> None:
     if words and shell.settings.safe:
-        raise CommandError("\\g with a file is not for a shell with --safe")
+        raise CommandError("\\g with a file is not allowed with --safe")
     sql = shell.statement_before()
     if words:
         shell.output.redirect_next(words[0])
@@ -65,8 +65,8 @@ def _run_before_expanded(shell: Interpreter, words: list[str]) -> None:
 
 
 _FILE = (
-    "While the format is `table`, the end of the file's name chooses it: .csv, .json, .parquet and others.\n"
-    "`| PROGRAM` in place of a file is a line for the system's shell, which gets the rows as its input."
+    "If the format is `table`, the file extension selects the format: .csv, .json, .parquet and others.\nUse "
+    "`| PROGRAM` instead of a file to pipe the rows to a shell command."
 )
 
 COMMANDS = (
@@ -86,7 +86,7 @@ COMMANDS = (
         aliases=("\\include_relative",),
         arguments="FILE",
         group=Group.FILES,
-        help="Run a script whose path is relative to that of this script.",
+        help="Run a script, with its path relative to the current script.",
         example="\\ir tables.sql",
         leaves_database=True,
         run=_read_beside,
@@ -96,8 +96,8 @@ COMMANDS = (
         name="\\g",
         arguments="[FILE]",
         group=Group.STATEMENTS,
-        help="Run the statement before it, or the last one again, and write its rows to a file.",
-        details=f"Without a file it is a semicolon.\n{_FILE}",
+        help="Run the query buffer (or the last statement), optionally writing the rows to a file.",
+        details=f"Without a file, this is the same as a semicolon.\n{_FILE}",
         example="FROM flights \\g flights.parquet",
         reading=Reading.TARGET,
         run=_run_before,
@@ -107,7 +107,7 @@ COMMANDS = (
         name="\\gx",
         arguments="[FILE]",
         group=Group.STATEMENTS,
-        help="Do as \\g, and show one value a line.",
+        help="Like \\g, but with expanded output.",
         example="FROM flights LIMIT 1 \\gx",
         reading=Reading.TARGET,
         run=_run_before_expanded,
@@ -118,7 +118,7 @@ COMMANDS = (
         aliases=(".cd",),
         arguments="[DIRECTORY]",
         group=Group.FILES,
-        help="Change the directory for files; without one, to your home directory.",
+        help="Change the working directory (default: your home directory).",
         example="\\cd data",
         leaves_database=True,
         run=_change_directory,
@@ -129,7 +129,7 @@ COMMANDS = (
         aliases=("\\out", ".output"),
         arguments="[FILE]",
         group=Group.FILES,
-        help="Write results to a file; without one, to standard output again.",
+        help="Write results to a file; with no argument, to standard output.",
         details=_FILE,
         example="\\o result.csv",
         reading=Reading.TARGET,

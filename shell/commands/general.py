@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def _quit(_: Interpreter, words: list[str]) -> None:
     if words and not (re.fullmatch(r"[0-9]{1,3}", words[0]) and int(words[0]) < 256):
-        raise CommandError(f"an exit code is a number from 0 to 255, not {words[0]}")
+        raise CommandError(f"exit code must be a number from 0 to 255, not {words[0]}")
     raise Quit(int(words[0]) if words else None)
 
 
@@ -34,16 +34,16 @@ def _history(shell: Interpreter, words: list[str]) -> None:
 def _last_error(shell: Interpreter, _: list[str]) -> None:
     failure = shell.last_error
     if failure is None:
-        shell.output.text("There was no error.")
+        shell.output.text("There is no previous error.")
         return
     error = failure.error
     lines = [
         describe(error, failure.statement, failure.place),
         f"KIND: {type(error).__name__}",
-        f"AGAIN: the same statement {'may succeed if it is sent again' if error.retryable else 'will fail again'}",
+        f"AGAIN: the same statement {('may succeed if retried' if error.retryable else 'will fail again')}",
     ]
     if not error.outcome_known:
-        lines.append("OUTCOME: it is not known whether the statement did its work")
+        lines.append("OUTCOME: it is not known whether the statement took effect")
     if failure.statement:
         lines.append(f"STATEMENT: {failure.statement}")
     shell.output.text("\n".join(lines))
@@ -55,8 +55,8 @@ COMMANDS = (
         aliases=("\\quit", ".quit", ".exit"),
         arguments="[CODE]",
         group=Group.GENERAL,
-        help="Leave the shell, with this exit code if one is given.",
-        details="Without a code it ends no more than the script that it stands in, if \\i runs that.",
+        help="Quit the shell, optionally with an exit code.",
+        details="In a script run by \\i, and without an exit code, this ends only that script.",
         example="\\q",
         run=_quit,
     ),
@@ -65,7 +65,7 @@ COMMANDS = (
         aliases=(".history",),
         arguments="[FILE]",
         group=Group.GENERAL,
-        help="Print what was typed, the latest last, or write it to a file.",
+        help="Print the command history, or write it to a file.",
         example="\\s typed.sql",
         leaves_database=True,
         run=_history,
@@ -74,7 +74,7 @@ COMMANDS = (
     Command(
         name="\\errverbose",
         group=Group.GENERAL,
-        help="Show everything about the last error.",
+        help="Show the last error in full detail.",
         example="\\errverbose",
         run=_last_error,
     ),

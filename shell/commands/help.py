@@ -21,7 +21,7 @@ _LEAST_ROOM = 20
 def overview(commands: Sequence[Command], columns: int | None) -> str:
     """Commands by their groups. columns: where lines are broken to fit a terminal; None for nowhere."""
     width = max(len(command.usage) for command in commands)
-    lines = ["A statement of SQL ends with a semicolon. A command is one line:"]
+    lines = ["SQL statements end with a semicolon. Shell commands take one line:"]
     for group in Group:
         members = [command for command in commands if command.group is group]
         lines += ["", group]
@@ -29,7 +29,9 @@ def overview(commands: Sequence[Command], columns: int | None) -> str:
             usage = f"{_GAP}{one.usage:{width}}{_GAP}"
             room = len(one.help) if columns is None else max(columns - len(usage), _LEAST_ROOM)
             lines.append(usage + f"\n{' ' * len(usage)}".join(wrap(one.help, room)))
-    return "\n".join([*lines, "", "\\? COMMAND tells more about one, \\h about statements of SQL."])
+    return "\n".join(
+        [*lines, "", "Use \\? COMMAND for details on a command, and \\h for help on SQL statements."]
+    )
 
 
 def about(command: Command) -> str:
@@ -55,7 +57,7 @@ def _tell_statements(shell: Interpreter, words: list[str]) -> None:
     known = statements()
     if not words:
         names = "\n".join(f"{_GAP}{name}" for name in known)
-        shell.output.text(f"\\h STATEMENT tells more about one of these:\n{names}")
+        shell.output.text(f"Use \\h STATEMENT for help on one of these:\n{names}")
         return
     wanted = " ".join(words).upper().split()
     found = [one for name, one in known.items() if name.split()[: len(wanted)] == wanted]
@@ -63,9 +65,7 @@ def _tell_statements(shell: Interpreter, words: list[str]) -> None:
     if not found:
         near = difflib.get_close_matches(" ".join(wanted), known, n=1)
         suggestion = f"did you mean {near[0]}? " if near else ""
-        raise CommandError(
-            f"no help for {' '.join(words)}: {suggestion}\\h lists all statements that have some"
-        )
+        raise CommandError(f"no help for {' '.join(words)}: {suggestion}\\h lists the available topics")
     shell.output.text("\n\n".join(map(_told, found)))
 
 
@@ -79,7 +79,7 @@ COMMANDS = (
         name="\\h",
         arguments="[STATEMENT ...]",
         group=Group.GENERAL,
-        help="Show the statements that have help, or grammar and examples of those that begin so.",
+        help="Show syntax and examples for SQL statements; with no argument, list the topics.",
         example="\\h CREATE TABLE",
         run=_tell_statements,
         complete=lambda _, __: Names.STATEMENTS,

@@ -19,7 +19,7 @@ def matching(pattern: str, schema: str, name: str) -> str:
     """
     parts = _parts(pattern)
     if len(parts) > 2:
-        raise CommandError(f"{pattern} has more parts than schema and name")
+        raise CommandError(f"too many dotted names in pattern {pattern}: expected NAME or SCHEMA.NAME")
     columns = (schema, name)[-len(parts) :]
     return " AND ".join(
         f"system.main.lower({column}) GLOB {quote_string(part.lower())}"

@@ -22,13 +22,13 @@ def _plot(shell: Interpreter, _: list[str]) -> None:
 
     sql = shell.statement_before()
     if classify(sql).kind not in _READING:
-        raise CommandError("\\plot draws the rows of a query: it does not run a change again")
+        raise CommandError("\\plot requires a query: it does not repeat a write")
     columns, rows = shell.read(sql, rows_max=_ROWS_MAX + 1)
     if len(rows) > _ROWS_MAX:
-        raise CommandError(f"\\plot draws {_ROWS_MAX:,} rows at most: group them")
+        raise CommandError(f"\\plot is limited to {_ROWS_MAX:,} rows: aggregate them first")
     chart = chart_of(columns, rows)
     if chart is None:
-        raise CommandError("there are no numbers to draw" if rows else "there are no rows to draw")
+        raise CommandError("no numeric values to plot" if rows else "no rows to plot")
     shell.output.drawing(lambda width, height, colour: draw(chart, width, height, colour))
 
 
@@ -36,9 +36,9 @@ COMMANDS = (
     Command(
         name="\\plot",
         group=Group.STATEMENTS,
-        help="Run the query before it, or the last one again, and draw its rows as a chart.",
-        details="The columns of numbers are drawn against the first column: as lines if that has numbers or times,\n"
-        "else as bars. A single column is drawn in the order of its rows.",
+        help="Run the query buffer (or the last query) and plot the result.",
+        details="Numeric columns are plotted against the first column: as lines if it contains numbers or times,\n"
+        "otherwise as bars. A single column is plotted in row order.",
         example="SELECT carrier, count(*) FROM flights GROUP BY ALL ORDER BY 2 DESC \\plot",
         run=_plot,
     ),

@@ -16,21 +16,21 @@ if TYPE_CHECKING:
 def output_of(shell: Interpreter, program: str) -> str:
     """What a program prints, without its last line breaks. Raises CommandError if it fails."""
     if shell.settings.safe:
-        raise CommandError(f"`{program}` is not for a shell with --safe")
+        raise CommandError(f"`{program}` is not allowed with --safe")
     done = subprocess.run(program, shell=True, stdout=subprocess.PIPE, check=False)
     if done.returncode:
-        raise CommandError(f"`{program}` ended with the exit code {done.returncode}")
+        raise CommandError(f"`{program}` exited with code {done.returncode}")
     try:
         return done.stdout.decode().rstrip("\r\n")
     except UnicodeDecodeError:
-        raise CommandError(f"what `{program}` prints is not UTF-8 text") from None
+        raise CommandError(f"output of `{program}` is not valid UTF-8") from None
 
 
 def _run(_: Interpreter, words: list[str]) -> None:
     program = words[0] if words else os.environ.get("SHELL", "sh")
     code = subprocess.run(program, shell=True, check=False).returncode
     if code:
-        raise CommandError(f"{program} ended with the exit code {code}")
+        raise CommandError(f"{program} exited with code {code}")
 
 
 COMMANDS = (
@@ -39,7 +39,7 @@ COMMANDS = (
         aliases=(".shell", ".system"),
         arguments="[PROGRAM]",
         group=Group.GENERAL,
-        help="Run a program; without one, your shell.",
+        help="Run a shell command; with no argument, start an interactive shell.",
         example="\\! ls",
         reading=Reading.LINE,
         leaves_database=True,

@@ -47,7 +47,7 @@ COMMANDS: tuple[Command, ...] = (
         aliases=("\\help", ".help"),
         arguments="[COMMAND]",
         group=Group.GENERAL,
-        help="Show the commands of the shell, or tell more about one of them.",
+        help="List the shell commands, or show help for one.",
         example="\\? \\timing",
         reading=Reading.LINE,  # The name of a command begins no further one.
         run=_help,
@@ -89,10 +89,10 @@ SHORT_FORMS: dict[str, str] = {
 }
 """Names that stand for a command and its first word."""
 
-_FIT = "a table takes the width of the terminal; \\x and \\pset format box show long values whole"
+_FIT = "tables are fitted to the terminal width; use \\x or \\pset format box to show long values in full"
 _ELSEWHERE: dict[str, str] = {
-    "\\a": "\\pset format csv and \\t print values alone",
-    ".last": "\\pset max_rows 0 and then \\g show all rows of the last query",
+    "\\a": "use \\pset format csv and \\t to print only the values",
+    ".last": "use \\pset max_rows 0 and then \\g to show all rows of the last query",
     ".maxwidth": _FIT,
     ".width": _FIT,
 }
@@ -135,7 +135,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
         return _behind(name, rest, several)
     command = command_named(name)
     if command.leaves_database and shell.settings.safe:
-        raise CommandError(f"{name} is not for a shell with --safe")
+        raise CommandError(f"{name} is not allowed with --safe")
     try:
         words, following = split_arguments(
             rest,
@@ -147,7 +147,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
     except UnfinishedQuoteError as error:
         raise CommandError(f"{name}: {error}") from None
     if not command.takes(len(words)):
-        raise CommandError(f"usage: {command.usage} (\\? {command.name} tells more)")
+        raise CommandError(f"usage: {command.usage} (see \\? {command.name})")
     command.run(shell, words)
     return following
 

@@ -138,13 +138,13 @@ def _tell_more(shell: Interpreter, is_it: str, clause: str) -> None:
     ):
         tell(str(index).rstrip(";"))
     if colocated_with:
-        tell(f"Rows of one key lie beside those of: {', '.join(colocated_with)}")
+        tell(f"Co-located with: {', '.join(colocated_with)}")
     for node, shards, rows, size in shell.query(
         "SELECT node, system.main.list(shard ORDER BY shard), system.main.sum(rows)::BIGINT,"
         " system.main.format_bytes(system.main.sum(bytes)::BIGINT) "
         f"FROM duckraft.shards WHERE (table_schema, table_name) {is_it} GROUP BY node ORDER BY node"
     ):
-        held = "no answer" if rows is None else f"{rows:,} {'row' if rows == 1 else 'rows'}, {size}"
+        held = "no response" if rows is None else f"{rows:,} {'row' if rows == 1 else 'rows'}, {size}"
         tell(f"On {node}: {_numbers(shards)} with {held}")
 
 
@@ -187,8 +187,8 @@ COMMANDS = (
         aliases=("\\d+", ".describe"),
         arguments="[PATTERN]",
         group=Group.CATALOG,
-        help="Show columns, keys and placements of tables; without a name, list tables, views and sequences.",
-        details="In a pattern * stands for any characters and ? for one, but not in double quotes.",
+        help="Describe tables: columns, keys and placement; with no argument, list tables, views and sequences.",
+        details="In a pattern, * matches any characters and ? matches one character, except inside double quotes.",
         example="\\d flights",
         reading=Reading.NAMES,
         run=_describe,
@@ -197,7 +197,7 @@ COMMANDS = (
     _lists(
         "\\dt",
         _TABLES,
-        "List the tables: how each is sharded, its rows and size.",
+        "List the tables with their sharding, row count and size.",
         ".tables",
         offers=Names.TABLES,
     ),
@@ -207,14 +207,14 @@ COMMANDS = (
     _lists(
         "\\df",
         _FUNCTIONS,
-        "List the macros; with a pattern, functions of DuckDB, too.",
+        "List the macros; with a pattern, also DuckDB functions.",
         ".functions",
         offers=Names.FUNCTIONS,
     ),
     _lists("\\ds", _SEQUENCES, "List the sequences."),
-    _lists("\\dT", _TYPES, "List the types; with a pattern, those of DuckDB, too."),
+    _lists("\\dT", _TYPES, "List the types; with a pattern, also DuckDB types."),
     _lists("\\du", _USERS, "List the users and roles.", "\\dg"),
-    _lists("\\dp", _GRANTS, "List who may do what with which table."),
+    _lists("\\dp", _GRANTS, "List the table privileges."),
     Command(
         name="\\l",
         aliases=("\\l+", ".databases"),
@@ -230,7 +230,7 @@ COMMANDS = (
         name="\\shards",
         aliases=(".shards",),
         group=Group.CATALOG,
-        help="List the shards: what each holds, and where.",
+        help="List the shards with their contents and location.",
         example="\\shards",
         run=_fixed(
             "SELECT table_schema AS schema, table_name AS table, shard, holds, node, rows "

@@ -44,7 +44,7 @@ def number(word: str, command: str) -> float:
     except ValueError:
         found = -1.0
     if not 0 <= found < 1e6:
-        raise CommandError(f"{command} takes seconds and a count, not {word}")
+        raise CommandError(f"{command} expects an interval in seconds and a count, not {word}")
     return found
 
 
@@ -56,13 +56,13 @@ def _print(shell: Interpreter, _: list[str]) -> None:
 
 def _reset(shell: Interpreter, _: list[str]) -> None:
     shell.source.unfinished = None
-    shell.output.notice("The statement before it is dropped.")
+    shell.output.notice("Query buffer cleared.")
 
 
 def _run_values(shell: Interpreter, _: list[str]) -> None:
     rows = shell.read(shell.statement_before(), rows_max=_ROWS_MAX + 1)[1]
     if len(rows) > _ROWS_MAX:
-        raise CommandError(f"\\gexec runs the values of {_ROWS_MAX:,} rows at most")
+        raise CommandError(f"\\gexec is limited to {_ROWS_MAX:,} rows")
     for row in rows:
         for value in row:
             for statement in split_script("" if value is None else str(value)).all_statements():
@@ -80,22 +80,22 @@ COMMANDS = (
         name="\\watch",
         arguments="[SECONDS] [TIMES]",
         group=Group.STATEMENTS,
-        help="Run the statement before it again and again, every 2 seconds or so many.",
-        details="It ends after so many times, with the first error, or with Ctrl-C.",
+        help="Run the query buffer repeatedly, every 2 seconds by default.",
+        details="Stops after TIMES runs, at the first error, or on Ctrl-C.",
         example="SHOW TRANSACTIONS \\watch 5",
         run=_watch,
     ),
     Command(
         name="\\gexec",
         group=Group.STATEMENTS,
-        help="Run the query before it, then each of its values as a statement.",
+        help="Run the query buffer, then run each value in the result as a statement.",
         example="SELECT format('DROP TABLE {}', table_name) FROM duckraft.tables \\gexec",
         run=_run_values,
     ),
     Command(
         name="\\gdesc",
         group=Group.STATEMENTS,
-        help="Show the columns of the query before it, without running it.",
+        help="Show the result columns of the query buffer without running it.",
         example="SELECT * FROM flights \\gdesc",
         run=_describe,
     ),
@@ -103,7 +103,7 @@ COMMANDS = (
         name="\\p",
         aliases=("\\print",),
         group=Group.STATEMENTS,
-        help="Print the statement before it, or the last one, without running it.",
+        help="Print the query buffer (or the last statement) without running it.",
         example="SELECT :'name' \\p",
         run=_print,
     ),
@@ -111,7 +111,7 @@ COMMANDS = (
         name="\\r",
         aliases=("\\reset",),
         group=Group.STATEMENTS,
-        help="Drop the statement before it, as Ctrl-C does.",
+        help="Clear the query buffer, like Ctrl-C.",
         example="\\r",
         run=_reset,
     ),

@@ -20,7 +20,9 @@ _LEAST_S = 0.1
 def _top(shell: Interpreter, words: list[str]) -> None:
     every_s = max(number(words[0], "\\top"), _LEAST_S) if words else _EVERY_S
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
-        raise CommandError("\\top is for a terminal; duckraft.all_sessions and its like have the same")
+        raise CommandError(
+            "\\top requires a terminal; query duckraft.all_sessions and the related system tables instead"
+        )
     from ..top.screen import show
 
     with suppress(KeyboardInterrupt):  # That ends it, too.
@@ -32,9 +34,9 @@ COMMANDS = (
         name="\\top",
         arguments="[SECONDS]",
         group=Group.CATALOG,
-        help="Show what the database does, on all nodes, every second or so many; q ends it.",
-        details="Nodes with their statements a second and how far they are behind, the load of each shard, who waits\n"
-        "for a lock, and what runs. Statements that read system tables, as this screen does, are not counted.",
+        help="Show live activity on all nodes, refreshed every second by default; press q to quit.",
+        details="Shows throughput and replication lag per node, load per shard, lock waits and running statements.\n"
+        "Statements that read system tables, including those of \\top, are not counted.",
         example="\\top 5",
         run=_top,
     ),

@@ -35,7 +35,7 @@ def _set(shell: Interpreter, words: list[str]) -> None:
 def _unset(shell: Interpreter, words: list[str]) -> None:
     for name in words:
         if name in SWITCHES:
-            raise CommandError(f"{name} is a setting of the shell: \\set {name} off")
+            raise CommandError(f"{name} is a shell setting and cannot be unset: use \\set {name} off")
         shell.settings.variables.pop(name, None)
 
 
@@ -50,7 +50,9 @@ def _settable(shell: Interpreter, words: Sequence[str]) -> Completions:
 def _set_from_row(shell: Interpreter, words: list[str]) -> None:
     columns, rows = shell.read(shell.statement_before(), rows_max=2)
     if len(rows) != 1:
-        raise CommandError(f"\\gset needs one row, and there {'are more' if rows else 'is none'}")
+        raise CommandError(
+            f"\\gset requires exactly one row, but the query returned {('more' if rows else 'none')}"
+        )
     for column, value in zip(columns, rows[0], strict=True):
         name = "".join([*words, column.name])
         if value is None:
@@ -80,10 +82,11 @@ COMMANDS = (
         name="\\set",
         arguments="[NAME [VALUE ...]]",
         group=Group.SCRIPTS,
-        help="Set a variable, to nothing without a value; alone, list the variables.",
-        details="In SQL and in commands :x is its value as it stands, :'x' a string and :\"x\" a name.\n"
-        "Several words are joined, `date` in backquotes is what that program prints.\n"
-        "ON_ERROR_STOP, ECHO and QUIET are on or off, and do what the options of these names do.",
+        help="Set a variable (empty if no value is given); with no argument, list all variables.",
+        details="In SQL and in commands, :x expands to the raw value, :'x' to a string and :\"x\" to an identifier.\n"
+        "Multiple values are concatenated. A command in backquotes, such as `date`, is replaced by its "
+        "output.\nON_ERROR_STOP, ECHO and QUIET are on or off, and work like the corresponding command-line "
+        "options.",
         example="\\set country 'New Zealand'",
         run=_set,
         complete=_settable,
@@ -92,7 +95,7 @@ COMMANDS = (
         name="\\unset",
         arguments="NAME ...",
         group=Group.SCRIPTS,
-        help="Forget variables.",
+        help="Unset variables.",
         example="\\unset country",
         run=_unset,
         complete=_names,
@@ -101,8 +104,8 @@ COMMANDS = (
         name="\\gset",
         arguments="[PREFIX]",
         group=Group.SCRIPTS,
-        help="Run the statement before it, and set a variable for each column of its one row.",
-        details="The variables are called like the columns, with the prefix in front; NULL unsets one.",
+        help="Run the query buffer and store each column of its single row in a variable.",
+        details="Each variable is named after its column, preceded by PREFIX. A NULL value unsets the variable.",
         example="SELECT count(*) AS n FROM flights \\gset",
         run=_set_from_row,
     ),
@@ -111,7 +114,7 @@ COMMANDS = (
         aliases=("\\qecho", ".print"),
         arguments="[TEXT ...]",
         group=Group.SCRIPTS,
-        help="Print a text where rows go.",
+        help="Print text to the query output.",
         example="\\echo 'load done'",
         run=_echo,
     ),
@@ -119,7 +122,7 @@ COMMANDS = (
         name="\\warn",
         arguments="[TEXT ...]",
         group=Group.SCRIPTS,
-        help="Print a text to standard error.",
+        help="Print text to standard error.",
         example="\\warn 'no rows'",
         run=_warn,
     ),
@@ -127,7 +130,7 @@ COMMANDS = (
         name="\\prompt",
         arguments="[TEXT ...] NAME",
         group=Group.SCRIPTS,
-        help="Print a text, read a line and set a variable to it.",
+        help="Prompt for a line of input and store it in a variable.",
         example="\\prompt 'Which year? ' year",
         run=_ask,
     ),

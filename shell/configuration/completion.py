@@ -18,12 +18,12 @@ _SET_UP = {
 @click.command(
     "completion",
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
-    epilog="\b\nPut this line into the shell's start-up file:\n"
+    epilog="\b\nAdd this line to your shell's startup file:\n"
     + "\n".join(f"  {line}" for line in _SET_UP.values()),
 )
 @click.argument("shell", type=click.Choice(tuple(_SET_UP)))
 def completion_command(shell: str) -> int:
-    """Print a script that lets SHELL complete options, commands and files."""
+    """Print a tab completion script for SHELL."""
     kind = get_completion_class(shell)
     assert kind is not None  # They are click's own.
     click.echo(kind(click.get_current_context().command, {}, "duckraft", VARIABLE).source())

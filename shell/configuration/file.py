@@ -46,11 +46,15 @@ def read_options(parameters: Iterable[click.Parameter]) -> dict[str, Any]:
     for key, value in section.items():
         name = key.replace("_", "-")
         if name not in OPTIONS:
-            raise _wrong(path, f"shell.{key} is no setting", f"There are {', '.join(OPTIONS)}.")
+            raise _wrong(
+                path, f"unrecognized setting shell.{key}", f"Available settings: {', '.join(OPTIONS)}."
+            )
         parameter = named[name]
         kind = bool if isinstance(parameter, click.Option) and parameter.is_flag else str
         if not isinstance(value, kind):
-            raise _wrong(path, f"shell.{key} is {'true or false' if kind is bool else 'a text in quotes'}")
+            raise _wrong(
+                path, f"shell.{key} must be {('true or false' if kind is bool else 'a quoted string')}"
+            )
         found[str(parameter.name)] = value
     return found
 
@@ -63,9 +67,9 @@ def service_url(name: str) -> str:
     url = services.get(name)
     if not isinstance(url, str):
         known = ", ".join(services) or "none"
-        raise _wrong(path, f"there is no service {name}", f"Under [services] there is {known}.")
+        raise _wrong(path, f"service {name} is not defined", f"Defined under [services]: {known}.")
     if Target.parse(url).password is not None:
-        check_private(path, "the configuration, which has a password,")
+        check_private(path, "the configuration file, which contains a password,")
     return url
 
 
@@ -82,10 +86,10 @@ def _section(name: str) -> tuple[Path, dict[str, Any]]:
         raise _wrong(path, str(error)) from None
     unknown = sorted(content.keys() - {"shell", "services"})
     if unknown:
-        raise _wrong(path, f"there is no section {unknown[0]}", "There are [shell] and [services].")
+        raise _wrong(path, f"unrecognized section {unknown[0]}", "Valid sections are [shell] and [services].")
     section = content.get(name, {})
     if not isinstance(section, dict):
-        raise _wrong(path, f"{name} is a section: [{name}]")
+        raise _wrong(path, f"{name} must be a section: [{name}]")
     return path, section
 
 

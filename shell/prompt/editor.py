@@ -185,5 +185,5 @@ def _history(shell: Interpreter) -> History:
     try:
         return SharedHistory(history_path())
     except OSError as error:
-        shell.output.notice(f"History is not kept: {describe_os_error(error)}")
+        shell.output.notice(f"Could not save the history: {describe_os_error(error)}")
         return InMemoryHistory()

@@ -51,12 +51,13 @@ def run_prompt(shell: Interpreter) -> int:
 
 def greeting(shell: Interpreter) -> str:
     """The first lines of an interactive shell."""
-    where = "in memory: nothing is kept" if shell.place is None else str(shell.place)
+    where = "in-memory database (nothing is saved)" if shell.place is None else str(shell.place)
     if isinstance(shell.place, Path) and isinstance(shell.database, Database):
         # A path that was mistyped has just become a new database.
         where += "" if any(shell.database.catalog.listed_tables()) else ", which has no tables yet"
     return (
-        f"duckraft {__version__}, {where}.\nType SQL and end it with a semicolon, \\? for help, \\q to leave."
+        f"duckraft {__version__}, {where}.\nEnd SQL statements with a semicolon. Type \\? for help, \\q to "
+        "quit."
     )
 
 
@@ -112,7 +113,7 @@ class Prompt:
             output.error(error)
             return False
         if has_lost_transaction:
-            output.notice("Your statement was meant for that transaction, and has not run.")
+            output.notice("The statement was not run because it was part of that transaction.")
         return not has_lost_transaction
 
     def _forget_session(self) -> None:

@@ -34,7 +34,7 @@ def draw(before: Sample | None, now: Sample, columns: int, lines: int) -> Render
     shards = {} if before is None else shard_rates(before, now)
     if shards and left > 6:
         table, height = _shards(shards, columns, max(left // 3, 1))
-        parts += [_title("Statements a second on each shard"), table]
+        parts += [_title("Statements per second by shard"), table]
         left -= height + 1
     if now.waits and left > 5:
         count = min(len(now.waits), max(left // 3, 1))
@@ -42,7 +42,7 @@ def draw(before: Sample | None, now: Sample, columns: int, lines: int) -> Render
         left -= count + 1
     if left > 1:
         parts += [
-            _title(f"Running, or in a transaction: {len(now.running)}"),
+            _title(f"Running or in a transaction: {len(now.running)}"),
             _running(now, left - 1, columns),
         ]
     return Group(*parts)
@@ -101,7 +101,7 @@ def _shards(shards: dict[int, float], columns: int, lines: int) -> tuple[Rendera
 
 def _waits(now: Sample, count: int) -> RenderableType:
     lines = [
-        f"{wait.node} {wait.session} waits behind {', '.join(wait.blocked_by)}: {wait.mode} on {wait.resource}"
+        f"{wait.node} {wait.session} blocked by {', '.join(wait.blocked_by)}: {wait.mode} on {wait.resource}"
         for wait in now.waits[:count]
     ]
     return Group(*(Text(show_controls(line), no_wrap=True, overflow="ellipsis") for line in lines))

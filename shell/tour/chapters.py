@@ -47,7 +47,8 @@ STARTING, LOADING = 1, 2
 """The numbers of the chapters that start the nodes and make the tables; `START` and `preparation` do so for others."""
 
 START = ClusterCommand(
-    "Three processes on this machine, each with a directory of its own. They may read the files with the flights.",
+    "Start three nodes on this machine, each with its own process and data directory. --allow-files lets "
+    "them read the flight data files.",
     ("up", "--allow-files"),
 )
 
@@ -94,12 +95,13 @@ def preparation(files: FlightFiles, shards: int) -> tuple[str, ...]:
 def _nodes() -> Chapter:
     return Chapter(
         "Three nodes",
-        "A cluster is several servers that all have the database. Clients connect to any of them; one is the primary, "
-        "where changes are made.",
+        "A cluster consists of several nodes, each with a full copy of the database. Clients can connect to "
+        "any node. One node is the primary and executes all writes.",
         (
             START,
             Stop(
-                "They have found each other and chosen a primary. Its health is what others would judge it by.",
+                "The nodes have formed a cluster and elected a primary. Each node also reports a health "
+                "score from 0 to 100.",
                 "SELECT node, role, status, address, health FROM duckraft.nodes ORDER BY node",
             ),
         ),
@@ -108,19 +110,20 @@ def _nodes() -> Chapter:
 
 def _sharding(files: FlightFiles, shards: int) -> Chapter:
     return Chapter(
-        "Tables on shards",
-        "A table says in its CREATE TABLE how its rows are spread over shards. Each shard is a DuckDB file of its own.",
+        "Sharded tables",
+        "CREATE TABLE specifies how a table's rows are distributed across shards. Each shard is a separate "
+        "DuckDB file.",
         (
             *_tables(shards),
             *_loading(files),
             Stop(
-                "The catalog is made of tables, so that plain SQL can ask where the data lies: hashing is even, ranges "
-                "and lists are as even as the data.",
+                "The system tables show where the data is stored. Hash sharding distributes rows evenly; "
+                "range and directory sharding follow any skew in the data.",
                 "SELECT table_name, strategy, shard_key, list(s.rows ORDER BY shard) AS rows_by_shard\n"
                 "FROM duckraft.tables JOIN duckraft.shards AS s USING (table_name) GROUP BY ALL ORDER BY table_name",
             ),
             Stop(
-                "Where is one plane, with all its flights?",
+                "Find the shard that stores one plane and all of its flights.",
                 "SHOW SHARD OF planes FOR VALUES ('N14228')",
             ),
         ),
@@ -130,28 +133,32 @@ def _sharding(files: FlightFiles, shards: int) -> Chapter:
 def _tables(shards: int) -> tuple[Stop, ...]:
     return (
         Stop(
-            f"HASH: a plane's tail number decides which of {shards} shards a flight goes to.",
+            f"HASH: the hash of the plane's tail number assigns each flight to one of {shards} shards.",
             f"CREATE TABLE flights (\n{_FLIGHT_COLUMNS}\n) SHARD BY HASH (tailnum) SHARDS {shards}",
         ),
         Stop(
-            "COLOCATE WITH: planes are spread by the same key in the same way: a plane lies beside its flights.",
+            "COLOCATE WITH: planes uses the same shard key and placement as flights, so each plane is stored "
+            "on the same shard as its flights.",
             f"CREATE TABLE planes (\n{_PLANE_COLUMNS}\n) SHARD BY HASH (tailnum) COLOCATE WITH flights",
         ),
         Stop(
-            "RANGE: a quarter of a year of weather to a shard: a query on dates reads only what it needs.",
+            "RANGE: each shard stores one quarter of the year, so a query that filters by date reads only "
+            "the matching shards.",
             f"CREATE TABLE weather (\n{_WEATHER_COLUMNS}\n) SHARD BY RANGE (time_hour) (\n"
             "    VALUES LESS THAN ('2013-04-01'), VALUES LESS THAN ('2013-07-01'),\n"
             "    VALUES LESS THAN ('2013-10-01'), MAXVALUE)",
         ),
         Stop(
-            "DIRECTORY: a list says which time zone lives where; all others go to the default shard.",
+            "DIRECTORY: an explicit list maps time zones to shards. All other time zones go to the default "
+            "shard.",
             f"CREATE TABLE airports (\n{_AIRPORT_COLUMNS}\n) SHARD BY DIRECTORY (tzone) (\n"
             "    SHARD 0 VALUES ('America/New_York'),\n"
             "    SHARD 1 VALUES ('America/Chicago', 'America/Denver'),\n"
             "    DEFAULT SHARD 2)",
         ),
         Stop(
-            "REFERENCE: a small table that is whole beside every shard, so that joining it moves nothing.",
+            "REFERENCE: a small table is available in full to every shard, so joins with it need no data "
+            "movement.",
             "CREATE TABLE airlines (carrier VARCHAR PRIMARY KEY, name VARCHAR) REFERENCE",
         ),
     )
@@ -165,37 +172,45 @@ def _loading(files: FlightFiles) -> tuple[Stop, ...]:
         )
         for table, why in (
             ("airlines", "16 airlines."),
-            ("airports", "1,458 airports, by time zone."),
+            ("airports", "1,458 airports, sharded by time zone."),
             ("planes", "3,322 planes."),
-            ("weather", "26,115 hours of weather at the three airports of New York."),
-            ("flights", "336,776 flights: one pass over the file, each row to its shard, on all nodes."),
+            ("weather", "26,115 hourly weather observations from New York's three airports."),
+            (
+                "flights",
+                "336,776 flights. The file is read once, and each row is routed to its shard and replicated to "
+                "all nodes.",
+            ),
         )
     )
 
 
 def _replication() -> Chapter:
     return Chapter(
-        "Replicas",
-        "Every node has a replica. A commit is acknowledged when most nodes have it on their disks; the others follow.",
+        "Replication",
+        "Every node holds a replica. A commit is acknowledged once a majority of the nodes have written it "
+        "to disk; the other nodes catch up afterwards.",
         (
             Stop(
-                "How far each one is, in entries of the log and in seconds.",
+                "Show the replication lag of each node, in log entries and in seconds.",
                 "SELECT node, role, position, lag_entries, round(lag_s, 3) AS lag_s\n"
                 "FROM duckraft.replicas ORDER BY node",
             ),
             Stop(
-                "A table can ask for more or less: here every replica must have a change before it is acknowledged.",
+                "The replication mode can be set per table. With SYNC, a write is acknowledged only after "
+                "every replica has it.",
                 "ALTER TABLE planes SET REPLICATION SYNC",
             ),
             Stop(
-                "Reads run on the node that you are connected to, and see all that was acknowledged before, wherever. "
-                "Who can do with less never waits for anybody:",
+                "Reads run on the node you are connected to. By default they see every acknowledged commit, "
+                "whichever node it came through. With eventual consistency, a read never waits for another "
+                "node but may return stale data.",
                 "SET consistency = 'eventual'",
             ),
             Stop("", "SELECT count(*) AS flights FROM flights"),
             Stop("", "RESET consistency"),
             Stop(
-                "Are all replicas the same? Every row of every table is compared, by checksums as of one moment.",
+                "Verify that the replicas are identical. This compares checksums of every row of every table "
+                "in a consistent snapshot.",
                 "CHECK REPLICAS",
             ),
         ),
@@ -205,34 +220,35 @@ def _replication() -> Chapter:
 def _transactions() -> Chapter:
     return Chapter(
         "Transactions and a deadlock",
-        "A transaction may change any shards: all of it is seen, or nothing. Ada and Alan are connected to different "
-        "nodes.",
+        "A transaction can write to any number of shards and commits atomically. In this chapter two users, "
+        "Ada and Alan, are connected to different nodes.",
         (
-            Stop("Ada gives one plane more seats,", "BEGIN", who="Ada"),
+            Stop("Ada starts a transaction and updates one plane.", "BEGIN", who="Ada"),
             Stop("", "UPDATE planes SET seats = seats + 2 WHERE tailnum = 'N14228'", who="Ada"),
-            Stop("Alan another one.", "BEGIN", who="Alan"),
+            Stop("Alan starts a transaction and updates a different plane.", "BEGIN", who="Alan"),
             Stop("", "UPDATE planes SET seats = seats - 2 WHERE tailnum = 'N24211'", who="Alan"),
             Stop(
-                "Now Ada wants Alan's plane, on another shard, and waits for him.",
+                "Ada now updates Alan's plane, which is on another shard. She has to wait for his row lock.",
                 "UPDATE planes SET seats = seats + 1 WHERE tailnum = 'N24211'",
                 who="Ada",
                 waits=True,
             ),
             Stop(
-                "Who waits for whom?",
+                "The lock table shows which transaction is blocked, and by whom.",
                 "SELECT node, owner, key, granted, blocked_by FROM duckraft.all_locks\n"
                 "WHERE table_name = 'planes' AND key <> '' ORDER BY since",
             ),
             Stop(
-                "If Alan wants Ada's as well, both would wait for ever. The younger transaction gives way, at once:",
+                "Alan now updates Ada's plane, which creates a deadlock. It is detected immediately, and the "
+                "younger transaction is aborted.",
                 "UPDATE planes SET seats = seats - 1 WHERE tailnum = 'N14228'",
                 who="Alan",
                 fails="40P01",
             ),
             Stop("", "ROLLBACK", who="Alan"),
-            Stop("Ada goes on.", "COMMIT", who="Ada"),
+            Stop("Ada's update can now finish, and she commits.", "COMMIT", who="Ada"),
             Stop(
-                "Her changes are there, on both shards; nothing of Alan's is.",
+                "Ada's updates are visible on both shards. Alan's were rolled back.",
                 "SELECT tailnum, seats FROM planes WHERE tailnum IN ('N14228', 'N24211') ORDER BY tailnum",
             ),
         ),
@@ -242,49 +258,51 @@ def _transactions() -> Chapter:
 def _queries() -> Chapter:
     return Chapter(
         "Queries and their plans",
-        "Queries are ordinary DuckDB SQL. EXPLAIN tells which shards are read, what each does, and why.",
+        "Queries are ordinary DuckDB SQL. EXPLAIN shows which shards are read, what runs on each, and why.",
         (
             Stop(
-                "One plane, one shard: the text goes there as it is.",
+                "A filter on the shard key routes the query, unchanged, to a single shard.",
                 "SELECT month, day, origin, dest, arr_delay FROM flights\n"
                 "WHERE tailnum = 'N14228' ORDER BY month, day",
                 plan=True,
             ),
             Stop(
-                "July lies in the third range: three of four shards are not opened.",
+                "July falls in the third range, so the other three shards are pruned.",
                 "SELECT origin, round(avg(temp), 1) AS mean_fahrenheit, max(round(wind_gust, 1)) AS gust FROM weather\n"
                 "WHERE time_hour >= TIMESTAMP '2013-07-01' AND time_hour < TIMESTAMP '2013-08-01'\n"
                 "GROUP BY origin ORDER BY origin",
                 plan=True,
             ),
             Stop(
-                "Each shard sums up its own flights into states, which are small; the merge combines them. An average "
-                "of averages would be wrong.",
+                "Each shard computes small partial aggregates, and the gateway merges them. This gives the "
+                "exact average, which an average of per-shard averages would not.",
                 "SELECT carrier, count(*) AS flights, round(avg(arr_delay), 2) AS mean_delay FROM flights\n"
                 "GROUP BY carrier ORDER BY flights DESC",
                 plan=True,
             ),
             Stop(
-                "Even a median can be merged from states.",
+                "A median can also be computed from partial aggregates.",
                 "SELECT origin, median(dep_delay) AS median, round(stddev(dep_delay), 2) AS deviation FROM flights\n"
                 "GROUP BY origin ORDER BY origin",
             ),
             Stop(
-                "Flights and planes share key and placement: each shard joins its own part, nothing moves.",
+                "The flights and planes tables are co-located, so each shard joins its own rows without any "
+                "data movement.",
                 "SELECT p.manufacturer, count(*) AS flights, round(avg(p.seats)) AS seats\n"
                 "FROM flights f JOIN planes p ON f.tailnum = p.tailnum\n"
                 "GROUP BY p.manufacturer ORDER BY flights DESC LIMIT 5",
                 plan=True,
             ),
             Stop(
-                "Flights lie by plane, weather lies by date: what is needed of both meets in the merge.",
+                "The flights table is sharded by plane and the weather table by date. They are not "
+                "co-located, so the required rows of both are brought together for the join.",
                 "SELECT w.visib < 1 AS fog, count(*) AS flights, round(avg(f.dep_delay), 1) AS mean_delay\n"
                 "FROM flights f JOIN weather w ON f.origin = w.origin AND f.time_hour = w.time_hour\n"
                 "GROUP BY fog ORDER BY fog",
             ),
             Stop(
-                "What cannot be split runs over all shards: no query is refused because its tables are sharded. "
-                "The worst day of each month, by a window:",
+                "A query that cannot be pushed down still runs across all shards: sharding never causes a "
+                "query to be rejected. This one uses a window function to find the worst day of each month.",
                 "SELECT month, day, round(avg(dep_delay), 1) AS mean_delay FROM flights GROUP BY month, day\n"
                 "QUALIFY row_number() OVER (PARTITION BY month ORDER BY avg(dep_delay) DESC) = 1 ORDER BY month",
             ),
@@ -294,29 +312,32 @@ def _queries() -> Chapter:
 
 def _failure() -> Chapter:
     return Chapter(
-        "A node dies",
-        "Any node may fail at any time. What was acknowledged is kept, and the others go on by themselves.",
+        "Node failure",
+        "Any node can fail at any time. Acknowledged commits are preserved, and the remaining nodes fail "
+        "over automatically.",
         (
             Stop(
-                "A switch on purpose first: n2 becomes the primary, and no statement fails.", "FAILOVER TO n2"
+                "First, a planned switchover: n2 becomes the primary, and no statement fails.",
+                "FAILOVER TO n2",
             ),
-            ClusterCommand("Now it is killed, as by a power cut.", ("kill", "n2")),
+            ClusterCommand("Now kill the primary to simulate a crash.", ("kill", "n2")),
             Stop(
-                "The next change is made as soon as another node is the primary. See how long that takes.",
+                "The next write completes as soon as a new primary is elected. Its latency shows how long "
+                "the failover takes.",
                 "INSERT INTO airlines VALUES ('DU', 'Duck Air')",
             ),
             Stop(
-                "The others know who is missing.",
+                "The remaining nodes report n2 as down.",
                 "SELECT node, role, status FROM duckraft.nodes ORDER BY node",
                 until="down",
             ),
-            ClusterCommand("It comes back", ("start", "n2")),
+            ClusterCommand("Restart the node.", ("start", "n2")),
             Stop(
-                "and catches up with what it has missed.",
+                "It catches up on the commits that it missed.",
                 "SELECT node, role, is_present, lag_entries FROM duckraft.replicas ORDER BY node",
             ),
             Stop(
-                "What happened, in the words of the cluster:",
+                "The event log records what happened.",
                 "SELECT strftime(happened_at, '%H:%M:%S') AS at, node, event, message FROM duckraft.events\n"
                 "ORDER BY happened_at DESC LIMIT 5",
             ),
@@ -326,22 +347,25 @@ def _failure() -> Chapter:
 
 def _monitoring() -> Chapter:
     return Chapter(
-        "Watching",
-        "What a node does is in its tables, on a page, and in /metrics for Prometheus. `duckraft cluster up` has told "
-        "the address.",
+        "Monitoring",
+        "Each node reports its activity in system tables, on a web dashboard, and at /metrics for "
+        "Prometheus. `duckraft cluster up` prints the dashboard address.",
         (
             Stop(
-                "What takes most time on this node, with one row for statements that differ in values only.",
+                "Show the statements with the highest total time on this node. Statements that differ only "
+                "in their constants are counted together.",
                 "SELECT left(statement, 50) AS statement, calls, round(mean_ms, 1) AS mean_ms, rows\n"
                 "FROM duckraft.statements ORDER BY total_ms DESC LIMIT 5",
             ),
             Stop(
-                "An alert is a condition on such tables. Many are built in; this one is ours.",
+                "An alert is a SQL condition on the system tables. Many alerts are built in, and you can "
+                "define your own.",
                 "CREATE ALERT growing WHEN (SELECT sum(rows) FROM duckraft.shards) > 300000\n"
                 "LEVEL INFO MESSAGE 'it is time for more shards'",
             ),
             Stop(
-                "It fires when the primary looks next. A webhook, the log and Python programs can be told, too.",
+                "The alert fires the next time the primary evaluates it. Alerts can also be sent to a "
+                "webhook, the log or a Python program.",
                 "SELECT name, level, state, value, message FROM duckraft.alerts WHERE name = 'growing'",
                 until="firing",
             ),
@@ -352,15 +376,16 @@ def _monitoring() -> Chapter:
 def _configuration() -> Chapter:
     return Chapter(
         "Settings",
-        "Settings are DuckDB's for a session, and the cluster's for all nodes.",
+        "Session settings work as in DuckDB. Cluster settings apply to all nodes.",
         (
             Stop(
-                "Of the cluster, kept by it and followed at once.",
+                "Cluster settings are persistent and take effect immediately.",
                 "SELECT name, value, left(description, 60) || ' …' AS description\n"
                 "FROM duckraft.cluster_settings ORDER BY name LIMIT 5",
             ),
             Stop(
-                "From now on all replicas must have a commit before it is acknowledged, unless a table says otherwise.",
+                "Make synchronous replication the default: a commit now waits for all replicas, unless the "
+                "table overrides the mode.",
                 "SET CLUSTER replication_mode = 'sync'",
             ),
             Stop(
@@ -369,7 +394,8 @@ def _configuration() -> Chapter:
             ),
             Stop("", "RESET CLUSTER replication_mode"),
             Stop(
-                "A session's own: no statement of it may take longer than this.",
+                "A session setting affects only the current session. This one limits how long a statement "
+                "can run.",
                 "SET statement_timeout = '10s'",
             ),
             Stop("", "SELECT name, value, scope FROM duckraft.settings WHERE name = 'statement_timeout'"),
@@ -380,13 +406,13 @@ def _configuration() -> Chapter:
 
 def _groups() -> Chapter:
     return Chapter(
-        "Shards on different nodes",
-        "So far every node has everything. Nodes can form groups, which have shards, a log and a primary of their own: "
-        "then a table may be larger than any node.",
+        "Distributed tables",
+        "So far, every node stores all the data. Nodes can also form replication groups, each with its own "
+        "shards, Raft log and primary. A table distributed across groups can be larger than any single node.",
         (
             Stop(
-                "Here a group is one node. `duckraft cluster up --nodes 6 --replicas 3` makes groups of three, which "
-                "survive the loss of one, and spreads new tables over them.",
+                "Here each group has one node. `duckraft cluster up --nodes 6 --replicas 3` creates groups "
+                "of three nodes, which tolerate one node failure, and distributes new tables across them.",
                 "CREATE REPLICATION GROUP east ON NODES (n1)",
             ),
             Stop("", "CREATE REPLICATION GROUP west ON NODES (n2)"),
@@ -396,16 +422,16 @@ def _groups() -> Chapter:
                 "SHARD BY HASH (tailnum) ON GROUPS (east, west)",
             ),
             Stop(
-                "Rows go where their keys belong,",
+                "Each row is routed to a group by its shard key.",
                 "INSERT INTO delays SELECT tailnum, arr_delay FROM flights WHERE arr_delay > 0",
             ),
             Stop(
-                "so that each node has a part of them.",
+                "Each of the two nodes now stores part of the table.",
                 "SELECT node, sum(rows) AS rows FROM duckraft.shards WHERE table_name = 'delays'\n"
                 "GROUP BY node ORDER BY node",
             ),
             Stop(
-                "Any node can be asked. Each group sums up its own part.",
+                "Any node can run the query. Each group aggregates its own rows, and the results are merged.",
                 "FROM delays SELECT count(*) AS flights, max(minutes) AS longest, round(avg(minutes), 1) AS mean",
             ),
         ),

@@ -74,7 +74,7 @@ class Guide:
             deadline = time.monotonic() + _UNTIL_S
             while self._count_waiting() == before and time.monotonic() < deadline:
                 time.sleep(_LOOK_S)
-            self._page.outcome("waits")
+            self._page.outcome("waiting")
         else:
             run_cancellable(partial(self._run, session, stop), session.cancel)
 

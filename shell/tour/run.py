@@ -33,7 +33,7 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
     chapters, if there is a terminal to press it on. chosen: the numbers of the chapters to be shown; none for all.
     """
     if path is not None and path.exists() and any(path.iterdir()):
-        return _refuse(f"{path} is not empty: the tour makes a new cluster")
+        return _refuse(f"{path} is not empty: the tour needs a new or empty directory for its cluster")
     from .stage import Stage
 
     with tempfile.TemporaryDirectory(prefix="duckraft-tour-") as scratch_name:
@@ -55,14 +55,14 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
 def _show(stage: Stage, files: FlightFiles, shards: int, chosen: Collection[int], pause: bool) -> None:
     """Show the chapters, with what they need of those that are left out. Raises errors.Error."""
     page = page_for_standard_output()
-    page.title("A tour of duckraft: three nodes, and the flights that left New York in 2013.")
+    page.title("A tour of duckraft, using a three-node cluster and the flights that left New York in 2013.")
     guide = Guide(stage, page)
     done: set[int] = set()
     for number, chapter in enumerate(chapters(files, shards), 1):
         if chosen and number not in chosen:
             continue
         if done and pause:
-            input("\nEnter for the next chapter, Ctrl-C to leave ")
+            input("\nPress Enter for the next chapter, or Ctrl-C to quit ")
         if number > STARTING and not done:
             page.outcome("starting three nodes …")
             stage.command(START.words)
@@ -77,8 +77,11 @@ def _show(stage: Stage, files: FlightFiles, shards: int, chosen: Collection[int]
 def _farewell(path: Path | None) -> str:
     if path is not None:
         folder = shlex.quote(str(path))
-        return f"The cluster stays in {path}. Start it again and ask it yourself: duckraft cluster up --dir {folder}"
-    return "That was the tour; its cluster is gone now. To keep one: duckraft tour --path flights"
+        return (
+            f"The cluster was kept in {path}. To start it again and run your own queries: duckraft cluster up "
+            f"--dir {folder}"
+        )
+    return "End of the tour. The cluster was removed. To keep it next time: duckraft tour --path flights"
 
 
 def _refuse(message: str) -> int:

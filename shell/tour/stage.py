@@ -39,9 +39,7 @@ class Stage:
         with redirect_stdout(output), redirect_stderr(errors):
             code = cluster_command.main([*words, "--dir", str(self.folder)], standalone_mode=False)
         if code:
-            raise OperationalError(
-                f"duckraft cluster {words[0]} has failed", detail=errors.getvalue().strip()
-            )
+            raise OperationalError(f"duckraft cluster {words[0]} failed", detail=errors.getvalue().strip())
         return output.getvalue()
 
     def session(self, who: str = "") -> RemoteSession:
