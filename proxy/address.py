@@ -25,7 +25,7 @@ class Address:
         host, colon, port = text.rpartition(":")
         if not colon or not port.isdigit() or int(port) > 65535:
             raise ProgrammingError(
-                f'"{text}" is no address', sqlstate="22023", hint="Give HOST:PORT or unix:PATH."
+                f'invalid address "{text}"', sqlstate="22023", hint="Use HOST:PORT or unix:PATH."
             )
         return cls(host.strip("[]") or "127.0.0.1", int(port))
 

@@ -108,11 +108,11 @@ class Exchange:
         """
         found = _CLIENT_FIRST.fullmatch(data)
         if mechanism not in self.mechanisms:
-            raise _violation("the client has chosen a mechanism that was not offered")
+            raise _violation("client selected an invalid SASL authentication mechanism")
         if found is None:
-            raise _violation("the first message of SCRAM is malformed")
+            raise _violation("malformed SCRAM client-first-message")
         if found["authzid"] is not None:
-            raise NotSupportedError("one user cannot log in for another (authzid)")
+            raise NotSupportedError("authorization identity (authzid) is not supported")
         self._bound_to = self._binding(mechanism, found["header"], found["flag"], found["binding"])
         self._nonce = found["nonce"] + b64encode(secrets.token_bytes(_NONCE_BYTES))
         answer = b"r=%b,s=%b,i=%d" % (self._nonce, b64encode(self._verifier.salt), self._verifier.iterations)
@@ -126,18 +126,18 @@ class Exchange:
         """
         found = _CLIENT_FINAL.fullmatch(data)
         if found is None or not self._said:
-            raise _violation("the last message of SCRAM is malformed")
+            raise _violation("malformed SCRAM client-final-message")
         try:
             bound_to = b64decode(found["binding"], validate=True)
             proof = b64decode(found["proof"], validate=True)
         except ValueError:
-            raise _violation("the last message of SCRAM is malformed") from None
+            raise _violation("malformed SCRAM client-final-message") from None
         if len(proof) != hashlib.sha256().digest_size:
-            raise _violation("the proof of SCRAM has a wrong length")
+            raise _violation("invalid SCRAM proof length")
         if not hmac.compare_digest(bound_to, self._bound_to):
-            raise OperationalError("the channel binding of SCRAM does not fit", sqlstate="28000")
+            raise OperationalError("SCRAM channel binding check failed", sqlstate="28000")
         if not hmac.compare_digest(found["nonce"], self._nonce):
-            raise _violation("the last message of SCRAM belongs to another exchange")
+            raise _violation("SCRAM client-final-message belongs to a different exchange")
         said = self._said + b"," + found["bare"]
         self._said = b""
         signature = hmac.digest(self._verifier.stored_key, said, "sha256")
@@ -152,13 +152,13 @@ class Exchange:
         """What the client must repeat in its last message: how it has seen the channel."""
         if mechanism == SCRAM_PLUS:
             if kind != _BINDING or self._certificate_hash is None:
-                raise _violation("the only channel binding is tls-server-end-point")
+                raise _violation("only the channel binding type tls-server-end-point is supported")
             return header + self._certificate_hash
         if kind is not None:
-            raise _violation("channel binding needs the mechanism SCRAM-SHA-256-PLUS")
+            raise _violation("channel binding requires the SCRAM-SHA-256-PLUS mechanism")
         if flag == b"y" and self._certificate_hash is not None:
             # The client can bind and believes that the server cannot: somebody has changed what was offered.
-            raise OperationalError("the offer of channel binding was lost on the way", sqlstate="28000")
+            raise OperationalError("SCRAM channel binding negotiation error", sqlstate="28000")
         return header
 
 

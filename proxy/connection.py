@@ -254,13 +254,13 @@ class Connection(asyncio.Protocol, Speaking[M]):
         if self.is_encrypted:
             self.abort()  # To say so takes an answer of the client.
         else:
-            self._end(OperationalError("others wait to log in", sqlstate="53300", retryable=True))
+            self._end(OperationalError("too many pending logins", sqlstate="53300", retryable=True))
 
     def expire(self) -> None:
         """It was idle for too long, unless others may be using its partitions or sinks. In the event loop."""
         if self._session is not None and self._session.context.partitions:
             return
-        self._end(OperationalError("the connection was idle for too long", sqlstate="57P05"))
+        self._end(OperationalError("terminating connection due to idle timeout", sqlstate="57P05"))
 
     # What the event loop calls.
 
@@ -281,7 +281,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._timer = self.server.loop.call_later(
             self.server.limits.login_timeout_s,
             self._end,
-            OperationalError("the time for logging in is over", sqlstate="08006"),
+            OperationalError("authentication timed out", sqlstate="08006"),
         )
         self.greet()
 
@@ -525,7 +525,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
                     break
             self.flush()
             if self._retiring and not self.is_under_way():
-                why = "terminating connection: the server stops"
+                why = "terminating connection due to shutdown"
                 self._leave(OperationalError(why, sqlstate="57P01", retryable=True))
             if (not self._is_owned or not self._read_directly()) and self._give_back():
                 return None

@@ -104,9 +104,9 @@ class Databases:
                 raise ProgrammingError(f'database "{name}" already exists', sqlstate="42P04")
             if len(self._names) >= DATABASES_MAX:
                 raise OperationalError(
-                    f"a server has up to {DATABASES_MAX} further databases",
+                    f"cannot create more than {DATABASES_MAX} additional databases",
                     sqlstate="54000",
-                    hint="DROP DATABASE those that are not needed, or use schemas.",
+                    hint="Drop unused databases, or use schemas instead.",
                 )
             if template is not None:
                 self._close_template(template, permit)
@@ -121,9 +121,9 @@ class Databases:
         """Remove one with all that it has. force: hang up on its clients. Raises errors.Error."""
         if name.lower() in NAMES_OF_MAIN:
             raise ProgrammingError(
-                f'database "{name}" is the one that the server was started with, and cannot be dropped',
+                f'cannot drop database "{name}": the server was started with it',
                 sqlstate="42809",
-                hint="Stop the server, and remove its directory.",
+                hint="Stop the server and delete the database directory.",
             )
         with self._lock:
             name = self._known(name)
@@ -149,7 +149,7 @@ class Databases:
             try:
                 _close(served)
             except Error as error:
-                log.error("closing database %s: %s", name, error)
+                log.error("could not close database %s: %s", name, error)
 
     def _found(self) -> list[str]:
         """The names of those that have files. What a crash has left of others is removed."""
@@ -188,7 +188,7 @@ class Databases:
     def _make_files(self, parent: Path, name: str, owner: str, template: str | None) -> None:
         path = _directory(parent, name)
         try:
-            with _files(f'cannot make "{path}"'):
+            with _files(f'cannot create "{path}"'):
                 parent.mkdir(0o700, exist_ok=True)
                 sync_directory(parent.parent)
                 shutil.rmtree(_aside(path), ignore_errors=True)
@@ -205,9 +205,9 @@ class Databases:
         """Have all of a database in files that nobody changes."""
         if name.lower() in NAMES_OF_MAIN or (self._path is None and self.exists(name)):
             raise NotSupportedError(
-                f'database "{name}" cannot be a template',
-                hint="One that CREATE DATABASE has made can, on a server with a directory."
-                " EXPORT DATABASE and IMPORT DATABASE copy any.",
+                f'database "{name}" cannot be used as a template',
+                hint="A template must have been created by CREATE DATABASE on a server with a data directory. To "
+                "copy any other database, use EXPORT DATABASE and IMPORT DATABASE.",
             )
         if permit is not None:
             permit(self._opened(name).database.catalog.access)
@@ -226,8 +226,8 @@ class Databases:
                 raise OperationalError(
                     f'database "{name}" is being accessed by other users',
                     sqlstate="55006",
-                    detail=f"Clients that are connected to it: {count}.",
-                    hint="Close their connections. DROP DATABASE … WITH (FORCE) does so.",
+                    detail=f"Connected clients: {count}.",
+                    hint="Close their connections, or use DROP DATABASE … WITH (FORCE).",
                 )
             time.sleep(_LOOK_S)
         del self._open[name.lower()]
@@ -238,7 +238,7 @@ class Databases:
 
     def _sync(self) -> None:
         if self._path is not None:
-            with _files(f'cannot make the change of "{self._path}" durable'):
+            with _files(f'cannot fsync "{self._path}"'):
                 sync_directory(self._path)
 
 

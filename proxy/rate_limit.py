@@ -50,7 +50,7 @@ class RateLimit:
             )
         if wait_s > 0:
             raise OperationalError(
-                "too many log-ins have failed",
+                "too many failed login attempts",
                 sqlstate="28000",
                 hint=f"Try again in {wait_s:.0f} seconds." if wait_s >= 1 else "Try again in a second.",
                 retryable=True,

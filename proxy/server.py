@@ -165,8 +165,8 @@ class Server:
             raise OperationalError(
                 f"cannot listen on {address}: {os.strerror(error.errno) if error.errno else error}",
                 sqlstate="58030",
-                hint="Is another server running there? Say where clients connect, such as"
-                " --postgres 127.0.0.1:5442 --lines 127.0.0.1:5443.",
+                hint="Check whether another server is using this address, or choose other addresses, such as "
+                "--postgres 127.0.0.1:5442 --lines 127.0.0.1:5443.",
             ) from None
         self._listeners.append((listener, address.path, kind.is_whole_session))
         self.listenings.append(listening)
@@ -209,7 +209,7 @@ class Server:
 
     def _refusal(self, connection: Connection[Any]) -> Error | None:
         if self._stopping:
-            return OperationalError("the server stops", sqlstate="57P03", retryable=True)
+            return OperationalError("the server is shutting down", sqlstate="57P03", retryable=True)
         if not connection.is_heard_first:
             refused = self.admit(connection)
             if refused is None:
@@ -257,7 +257,7 @@ class Server:
         return OperationalError(
             "too many clients already",
             sqlstate="53300",
-            hint=f"The server takes {self.limits.connections} at a time (--max-connections).",
+            hint=f"The server accepts at most {self.limits.connections} connections (--max-connections).",
             retryable=True,
         )
 

@@ -185,7 +185,7 @@ def _tls(options: ClientOptions) -> ssl.SSLContext | None:
     if options.certificate is not None and options.key is not None:
         return server_context(options.certificate, options.key, options.client_authority)
     if options.certificate is not None or options.key is not None or options.requires_tls:
-        raise ProgrammingError("encryption needs --tls-certificate and --tls-key", sqlstate="22023")
+        raise ProgrammingError("encryption requires --tls-certificate and --tls-key", sqlstate="22023")
     return None
 
 

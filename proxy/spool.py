@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 _IN_MEMORY_BYTES = 8 << 20
-_FAILED = "cannot keep the rows that were sent"
+_FAILED = "cannot store the uploaded rows"
 
 
 class Spool:

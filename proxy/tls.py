@@ -26,7 +26,9 @@ def server_context(certificate: Path, key: Path, client_authority: Path | None =
     context.set_alpn_protocols([ALPN])
     if key.is_file() and key.stat().st_mode & 0o077:
         raise OperationalError(
-            f'the key "{key}" may be read by others', sqlstate="F0000", hint=f"chmod 600 {key}"
+            f'private key file "{key}" is accessible to other users',
+            sqlstate="F0000",
+            hint=f"chmod 600 {key}",
         )
     try:
         context.load_cert_chain(certificate, key, password=_no_password)
@@ -37,7 +39,7 @@ def server_context(certificate: Path, key: Path, client_authority: Path | None =
         raise OperationalError(
             f'cannot use the certificate "{certificate}" with the key "{key}": {error}',
             sqlstate="F0000",
-            hint="Both must be PEM files that belong together, the key without a password.",
+            hint="Both must be PEM files, and the key must match the certificate and have no passphrase.",
         ) from None
     return context
 
@@ -58,9 +60,9 @@ def client_context(
     except (OSError, ssl.SSLError, _EncryptedKey) as error:
         files = ", ".join(f'"{file}"' for file in (authority, certificate, key) if file is not None)
         raise OperationalError(
-            f"cannot encrypt with {files}: {error}",
+            f"cannot set up TLS with {files}: {error}",
             sqlstate="F0000",
-            hint="They must be PEM files, certificate and key must belong together, the key without a password.",
+            hint="All must be PEM files, and the key must match the certificate and have no passphrase.",
         ) from None
     return context
 

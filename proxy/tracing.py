@@ -68,9 +68,9 @@ def _provider(exporter: str, node: str) -> TracerProvider | None:
     try:
         return _made_provider(exporter, node)
     except ImportError:
-        log.warning("no traces: they need OpenTelemetry; pip install 'duckraft[opentelemetry]'")
+        log.warning("tracing is disabled: it requires OpenTelemetry; pip install 'duckraft[opentelemetry]'")
     except ValueError as error:
-        log.warning("no traces: %s", error)
+        log.warning("tracing is disabled: %s", error)
     return None
 
 
@@ -97,10 +97,12 @@ def _exporter(name: str) -> SpanExporter:
 
         return ConsoleSpanExporter(out=sys.stderr)  # Standard output says where the server listens.
     if name != "otlp":
-        raise ValueError(f"OTEL_TRACES_EXPORTER is otlp, console or none, not {name}")
+        raise ValueError(f"OTEL_TRACES_EXPORTER must be otlp, console or none, not {name}")
     protocol = next((found for one in _PROTOCOLS if (found := os.environ.get(one))), _PROTOCOL)
     if protocol != _PROTOCOL:
-        raise ValueError(f"they are sent by {_PROTOCOL}, not {protocol}; see OTEL_EXPORTER_OTLP_PROTOCOL")
+        raise ValueError(
+            f"only the protocol {_PROTOCOL} is supported, not {protocol}; see OTEL_EXPORTER_OTLP_PROTOCOL"
+        )
     from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 
     return OTLPSpanExporter()

@@ -168,7 +168,7 @@ class LineRows:
         if self._read_batches is not None:
             return [(batch,) for batch in self._read_batches(reply)]
         if isinstance(reply, Frame):
-            raise ValueError("a frame has come in the place of values")
+            raise ValueError("received a binary frame instead of values")
         return self._decoder.line(reply)
 
     def _check_is_current(self) -> None:

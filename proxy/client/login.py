@@ -15,7 +15,9 @@ from .wire import Wire
 
 PASSWORD_NEEDED = "28P01"
 
-_PORT_HINT = "Is this the port for the line protocol (--lines)? Write duckraft://HOST:PORT for it."
+_PORT_HINT = (
+    "Check that this is the line protocol port (--lines), and connect to it with duckraft://HOST:PORT."
+)
 _BLANK_LINES = b"\n" * 8
 """They say nothing to a server of the line protocol, which speaks first. One of PostgreSQL's would wait for its client;
 they make it say at once that it is another.
@@ -32,7 +34,7 @@ def log_in(target: Target) -> Wire:
         greeting = _greeting(wire, target)
         if greeting.get("protocol") != VERSION:
             raise OperationalError(
-                f"{target} does not speak version {VERSION} of the line protocol",
+                f"{target} does not support version {VERSION} of the line protocol",
                 sqlstate="08P01",
                 hint=_PORT_HINT,
             )
@@ -43,7 +45,7 @@ def log_in(target: Target) -> Wire:
                 wire.encrypt()
                 greeting = read(wire)
             elif target.sslmode != "prefer":
-                raise OperationalError(f"{target} does not encrypt", sqlstate="08006")
+                raise OperationalError(f"{target} does not support TLS", sqlstate="08006")
         _authenticate(wire, target, bool(greeting.get("login")))
         wire.max_line_bytes = int(greeting.get("max_line_bytes", 0))
         wire.takes_arrow = greeting.get("arrow") is True
@@ -80,7 +82,7 @@ def _greeting(wire: Wire, target: Target) -> dict[str, Any]:
         if error.sqlstate != "08006":
             raise
         raise OperationalError(
-            f"{target} has hung up without a greeting", sqlstate="08006", hint=_PORT_HINT
+            f"{target} closed the connection without a greeting", sqlstate="08006", hint=_PORT_HINT
         ) from None
 
 
@@ -93,7 +95,7 @@ def read(wire: Wire) -> dict[str, Any]:
         reply = None
     if not isinstance(reply, dict):
         raise OperationalError(
-            "what the server sends is not the line protocol", sqlstate="08P01", hint="Is this the right port?"
+            "server response is not valid line protocol", sqlstate="08P01", hint="Is this the right port?"
         )
     if "error" in reply:
         raise error_of(reply["error"])
@@ -136,9 +138,9 @@ def _authenticate(wire: Wire, target: Target, is_needed: bool) -> None:
     password = target.find_password()
     if password is None:
         raise OperationalError(
-            f'a password is needed for user "{target.user}"',
+            f'a password is required for user "{target.user}"',
             sqlstate=PASSWORD_NEEDED,
-            hint="Set DUCKRAFT_PASSWORD, or write it into ~/.duckraftpass.",
+            hint="Set DUCKRAFT_PASSWORD, or add the password to ~/.duckraftpass.",
         )
     from scramp import ScramClient, ScramException
 
@@ -150,7 +152,7 @@ def _authenticate(wire: Wire, target: Target, is_needed: bool) -> None:
         _send(wire, {"response": client.get_client_final()})
         client.set_server_final(str(read(wire).get("welcome", {}).get("scram")))
     except ScramException as error:
-        raise OperationalError(f"the log-in failed: {error}", sqlstate="28000") from None
+        raise OperationalError(f"login failed: {error}", sqlstate="28000") from None
 
 
 def _send(wire: Wire, request: dict[str, Any]) -> None:

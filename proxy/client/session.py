@@ -104,10 +104,10 @@ class RemoteSession:
         line = self._request_line(request, identifier)
         if 0 < self._wire.max_line_bytes < len(line):
             raise ProgrammingError(
-                f"a statement with its parameters has {len(line):,} bytes, and the server takes"
-                f" {self._wire.max_line_bytes:,}",
+                f"statement and parameters are {len(line):,} bytes, exceeding the server limit of "
+                f"{self._wire.max_line_bytes:,}",
                 sqlstate="54000",
-                hint="Send rows in several statements.",
+                hint="Split the rows across several statements.",
             )
         self.statement, self.since = sql, time.time()
         self._running = identifier
@@ -146,8 +146,8 @@ class RemoteSession:
         try:
             if not self._wire.takes_arrow:
                 raise NotSupportedError(
-                    "this server is of an earlier version, and takes no rows as Arrow",
-                    hint="Upgrade it, or send the rows by executemany.",
+                    "server version is too old to accept Arrow data",
+                    hint="Upgrade the server, or send the rows with executemany.",
                 )
             for request in rows_requests(rows, self._wire.max_line_bytes, frames=self._wire.takes_frames):
                 if self._cancelled == identifier:
@@ -178,7 +178,7 @@ class RemoteSession:
             raise
         self._unread = None
         if not isinstance(found, list):
-            raise self._broken("a question about names was answered by something else")
+            raise self._broken("unexpected response to a name lookup")
         return found
 
     def take_notices(self) -> list[Notice]:
@@ -252,7 +252,7 @@ class RemoteSession:
         self.set_aside()
         self._send(b'{"ping":true}\n')
         if "pong" not in self._reply():
-            raise self._broken("a ping was answered by something else")
+            raise self._broken("unexpected response to a ping")
 
     def close(self) -> None:
         """End the session; what it runs is cancelled by the server. Closing twice is fine."""
@@ -314,7 +314,7 @@ class RemoteSession:
         """Take note of an end. Returns its count of rows."""
         end = reply.get("end")
         if not isinstance(end, dict):
-            raise self._broken("the server has answered something else")
+            raise self._broken("unexpected response")
         self._running = self._rows = None
         self.transaction_state = str(end["transaction"])
         self._note(end)
@@ -364,7 +364,7 @@ class RemoteSession:
         """The next reply, which must be an object. Raises the error that it tells."""
         reply = self._read()
         if not isinstance(reply, dict):
-            raise self._broken("rows have come where there are none")
+            raise self._broken("received unexpected rows")
         return reply
 
     def _read(
@@ -384,7 +384,7 @@ class RemoteSession:
             error.outcome_known = False
             raise
         except ValueError as error:
-            raise self._broken(f"a reply cannot be read: {error}") from None
+            raise self._broken(f"could not parse a response: {error}") from None
         if isinstance(reply, dict) and "error" in reply:
             told = reply["error"]
             if "id" not in reply:
@@ -409,7 +409,7 @@ class RemoteSession:
     def _broken(self, why: str) -> OperationalError:
         self.close()
         return OperationalError(
-            f"the server does not keep to the protocol: {why}", sqlstate="08P01", outcome_known=False
+            f"protocol violation by the server: {why}", sqlstate="08P01", outcome_known=False
         )
 
 

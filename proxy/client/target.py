@@ -80,14 +80,14 @@ class Target:
         if not is_url(url):
             raise _malformed(f"it must begin with {SCHEME}")
         if parts.fragment:
-            raise _malformed("it has a #")
+            raise _malformed("it must not contain #")
         given = _options(parts.query)
         environment = _options_of_environment()
         options = environment | given
         socket = options.get("socket", "")
         mode = _encryption(given, {} if socket else environment)
         if socket and mode not in ("disable", "prefer"):
-            raise _malformed(f"a unix socket is not encrypted, and sslmode={mode} asks for that")
+            raise _malformed(f"sslmode={mode} requires encryption, which is not available on a Unix socket")
         return cls(
             host=unquote(parts.hostname or "127.0.0.1"),
             port=port,
@@ -170,7 +170,7 @@ def check_private(path: Path, what: str) -> None:
     mode = path.stat().st_mode
     if stat.S_ISREG(mode) and mode & 0o077:
         raise OperationalError(
-            f"{what} {path} may be read by others", sqlstate="28000", hint=f"chmod 600 {path}"
+            f"{what} {path} is accessible to other users", sqlstate="28000", hint=f"chmod 600 {path}"
         )
 
 
@@ -180,9 +180,9 @@ def _options(query: str) -> dict[str, str]:
     given = dict(pairs)
     unknown = sorted(given.keys() - OPTIONS)
     if unknown:
-        raise _malformed(f'there is no option "{unknown[0]}"')
+        raise _malformed(f'unrecognized option "{unknown[0]}"')
     if len(pairs) > len(given):
-        raise _malformed("it says an option twice")
+        raise _malformed("an option is specified more than once")
     return given
 
 
@@ -195,9 +195,9 @@ def _encryption(given: dict[str, str], environment: dict[str, str]) -> str:
     options = environment | given
     mode, authority, certificate = (options.get(name) for name in ("sslmode", "sslrootcert", "sslcert"))
     if mode is not None and mode not in SSL_MODES:
-        raise _malformed(f"sslmode is one of {', '.join(SSL_MODES)}")
+        raise _malformed(f"sslmode must be one of {', '.join(SSL_MODES)}")
     if options.get("sslkey") and not certificate:
-        raise _malformed("sslkey is for a certificate, which sslcert names")
+        raise _malformed("sslkey requires sslcert")
     if authority and mode in (None, "require"):
         mode = "verify-ca"
     elif mode is None:
@@ -240,7 +240,7 @@ def _port(given: int | None, behind: int) -> int:
     """The port of the line protocol. behind: how far it is from the one that was given. Raises ValueError."""
     port = DEFAULT_PORT if given is None else given + behind
     if port > 65_535:
-        raise ValueError(f"there is no port behind {given}")
+        raise ValueError(f"there is no valid port after {given}")
     return port
 
 
@@ -248,7 +248,7 @@ def _host_and_port(place: str, behind: int) -> tuple[str, int]:
     """The parts of `HOST[:PORT]`. Raises ValueError."""
     parts = urlsplit(f"//{place}")
     if not parts.hostname:
-        raise ValueError("a host is missing between its commas")
+        raise ValueError("the host list has an empty entry")
     return unquote(parts.hostname), _port(parts.port, behind)
 
 
@@ -266,13 +266,13 @@ def _seconds(text: str) -> float:
     except ValueError:
         seconds = 0.0
     if not 0 < seconds < 1e6:
-        raise _malformed("connect_timeout is a number of seconds")
+        raise _malformed("connect_timeout must be a number of seconds")
     return seconds
 
 
 def _malformed(why: str) -> ProgrammingError:
     return ProgrammingError(
-        f"the address of the server cannot be read: {why}",
+        f"invalid server URL: {why}",
         sqlstate="22023",
-        hint="Write duckraft://USER@HOST:PORT, with %-escapes for what a URL cannot have.",
+        hint="Use duckraft://USER@HOST:PORT, and percent-encode special characters.",
     )

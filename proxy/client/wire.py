@@ -74,7 +74,7 @@ class Wire:
     def encrypt(self) -> None:
         """Do what TLS begins with. Raises OperationalError (08006) for a certificate that is not trusted."""
         if self._received or not self._splitter.is_at_boundary:
-            raise OperationalError("the server has sent too much before encryption", sqlstate="08P01")
+            raise OperationalError("received unencrypted data before the TLS handshake", sqlstate="08P01")
         encrypted = _tls(self._target).wrap_socket(
             self._socket, server_hostname=self._target.host, do_handshake_on_connect=False
         )
@@ -90,9 +90,9 @@ class Wire:
                     self._wait(select.POLLOUT)
         except ssl.SSLCertVerificationError as error:
             raise OperationalError(
-                f"the certificate of the server is not trusted: {error.verify_message}",
+                f"server certificate is not trusted: {error.verify_message}",
                 sqlstate="08006",
-                hint="Name the authority that signed it by sslrootcert=FILE.",
+                hint="Specify its CA certificate with sslrootcert=FILE.",
             ) from None
         except OSError as error:
             raise _lost(error) from None
@@ -205,7 +205,9 @@ class Wire:
             raise _lost(error) from None
         if not poll.poll(None if timeout_s is None else timeout_s * 1000):
             raise OperationalError(
-                f"{self._target} does not answer", sqlstate="08001", hint="Does it speak the line protocol?"
+                f"{self._target} is not responding",
+                sqlstate="08001",
+                hint="Check that this is the line protocol port.",
             )
 
 

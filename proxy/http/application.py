@@ -111,7 +111,7 @@ class _Answers:
     async def changes(self, request: Request) -> Response:
         visitor = await asyncio.to_thread(self._visitors.admit, request)
         if self._streams >= MOST_STREAMS:
-            raise RefusedError(503, "Too many look at this node now.")
+            raise RefusedError(503, "Too many dashboard connections to this node.")
         return StreamingResponse(self._events(visitor), media_type="text/event-stream")
 
     async def plan(self, request: Request) -> Response:

@@ -62,7 +62,9 @@ def find(snapshot: Snapshot) -> list[Finding]:
 
 def _server(snapshot: Snapshot) -> Iterator[Finding]:
     if snapshot.state["state"] == "paused":
-        yield Finding(Level.WARNING, "This server is paused: statements wait", advice="RESUME lets them run.")
+        yield Finding(
+            Level.WARNING, "This server is paused: statements are waiting", advice="Run RESUME to continue."
+        )
 
 
 def _cluster(snapshot: Snapshot) -> Iterator[Finding]:
@@ -72,13 +74,13 @@ def _cluster(snapshot: Snapshot) -> Iterator[Finding]:
     if 2 * there <= len(nodes):
         yield Finding(
             Level.CRITICAL,
-            f"Only {there} of {len(nodes)} nodes are there: nothing can be changed",
+            f"Only {there} of {len(nodes)} nodes are reachable: writes are unavailable",
             since=lost_at,
-            advice="Start nodes until most of them are there.",
+            advice="Start nodes until a majority is reachable.",
         )
     elif not any(node["role"] == "primary" and node["status"] != "down" for node in nodes):
         vacant_at = _last(snapshot.events, "no_primary") or lost_at
-        yield Finding(Level.CRITICAL, "There is no primary: changes wait", since=vacant_at)
+        yield Finding(Level.CRITICAL, "There is no primary: writes are waiting", since=vacant_at)
 
 
 def _nodes(snapshot: Snapshot) -> Iterator[Finding]:
@@ -91,12 +93,12 @@ def _nodes(snapshot: Snapshot) -> Iterator[Finding]:
                 Level.CRITICAL,
                 f"Node {name} is down",
                 _last(snapshot.events, "lost", name),
-                "Start it again, or REMOVE NODE it.",
+                "Restart it, or remove it with REMOVE NODE.",
             )
         elif node["health"] is not None and node["health"] < 100:
             yield Finding(
                 Level.CRITICAL if node["health"] < 50 else Level.WARNING,
-                f"Node {name} is not well: {node['ailments'] or 'its log says why'}",
+                f"Node {name} is unhealthy: {node['ailments'] or 'see its log'}",
             )
 
 
@@ -105,7 +107,9 @@ def _replicas(snapshot: Snapshot) -> Iterator[Finding]:
         lag_s = replica["lag_s"]
         if replica["is_present"] and lag_s is not None and lag_s > MOST_LAG_S:
             since = datetime.fromtimestamp(snapshot.taken_at - lag_s).astimezone()
-            yield Finding(Level.WARNING, f"Node {replica['node']} is behind", since, "Its reads may be old.")
+            yield Finding(
+                Level.WARNING, f"Node {replica['node']} is lagging", since, "Reads on this node may be stale."
+            )
 
 
 def _locks(snapshot: Snapshot) -> Iterator[Finding]:
@@ -118,13 +122,13 @@ def _locks(snapshot: Snapshot) -> Iterator[Finding]:
         if since is None or longest is None or snapshot.taken_at - since.timestamp() <= LONG_WAIT_S:
             continue
         where = f" on {node}" if node else ""
-        others = f", and {len(waits) - 1} more wait" if len(waits) > 1 else ""
+        others = f" ({len(waits) - 1} more waiting)" if len(waits) > 1 else ""
         by = names.get(longest.blocked_by[0], longest.blocked_by[0]) if longest.blocked_by else ""
         yield Finding(
             Level.WARNING,
-            f"Session {longest.session}{where} waits for {longest.waits_for}{others}",
+            f"Session {longest.session}{where} is waiting for {longest.waits_for}{others}",
             since,
-            f"It is kept by {by}." if by else "",
+            f"Blocked by {by}." if by else "",
         )
 
 

@@ -25,14 +25,14 @@ async def why_dead(server: Server) -> str | None:
     try:
         await asyncio.wait_for(asked, _ANSWER_S)
     except TimeoutError:
-        return f"the server has not moved for {_ANSWER_S:g} s"
+        return f"the server has not responded for {_ANSWER_S:g} s"
     return None
 
 
 def why_not_ready(server: Server) -> str | None:
     """Why no clients should be sent here; None if they can."""
     if server.is_stopping or server.stop_asked.done():
-        return "the server stops"
+        return "the server is shutting down"
     if not server.may_run.is_set():
         return "the server is paused"
     cluster = server.database.gateway.cluster
@@ -42,12 +42,12 @@ def why_not_ready(server: Server) -> str | None:
 def _why_apart(cluster: Cluster) -> str | None:
     """Why a node could not answer as the others do."""
     if not cluster.has_quorum:
-        return "most nodes of the cluster are not heard from"
+        return "a majority of the nodes is unreachable"
     if not any(node.is_primary and node.is_present for node in cluster.nodes()):
         return "no primary is known"
     own = next((replica for replica in cluster.replicas() if replica.node == cluster.node), None)
     if own is None or own.role not in ("primary", "replica"):
-        return "the node does not take part yet"
+        return "the node is not yet a primary or replica"
     if own.lag_s is None or own.lag_s > MOST_LAG_S:
-        return f"the node is more than {MOST_LAG_S:g} s behind"
+        return f"replication lag exceeds {MOST_LAG_S:g} s"
     return None

@@ -90,7 +90,7 @@ class HttpServer:
             with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
                 runner.run(self._uvicorn.serve([self._socket]))
         except Exception:
-            log.exception("HTTP is served no longer")
+            log.exception("HTTP server stopped unexpectedly")
 
     def _following(self, context: ssl.SSLContext) -> ssl.SSLContext:
         """The context; who comes after a RELOAD gets the certificate that is in force then."""
@@ -120,6 +120,6 @@ def _listen(address: Address) -> socket.socket:
         raise OperationalError(
             f"cannot listen on {address}: {error.strerror or error}",
             sqlstate="58030",
-            hint="Is another server running there? Give another address.",
+            hint="Check whether another server is using this address, or choose a different one.",
         ) from None
     return listener

@@ -80,13 +80,15 @@ class Visitors:
         is_private = request.url.scheme == "https" or is_loopback(address.rpartition(":")[0])
         if not is_private:
             raise RefusedError(
-                403, "Passwords are taken over HTTPS only. Start the server with --tls-certificate."
+                403, "Passwords are accepted only over HTTPS. Start the server with --tls-certificate."
             )
         if not given:
-            raise RefusedError(401, "Log in as a user of the database with the right MONITOR.", _ASK)
+            raise RefusedError(401, "Log in as a database user with the MONITOR privilege.", _ASK)
         visitor = self._logged_in(given, address)
         if not self.may_stay(visitor):
-            raise RefusedError(403, f"{visitor.user} needs the right MONITOR: GRANT MONITOR ON SYSTEM TO …")
+            raise RefusedError(
+                403, f"{visitor.user} needs the MONITOR privilege: GRANT MONITOR ON SYSTEM TO …"
+            )
         return visitor
 
     def may_stay(self, visitor: Visitor) -> bool:
@@ -102,7 +104,7 @@ class Visitors:
     def run(self, visitor: Visitor, sql: str) -> None:
         """Run a statement for a visitor, as one of any other client. Raises RefusedError."""
         if not visitor.user:
-            raise RefusedError(403, "Without users there is nobody who may do that here.")
+            raise RefusedError(403, "This action requires a logged-in user, and the database has no users.")
         try:
             with self._database.session(Client(visitor.user, "http", visitor.address)) as session:
                 session.execute(sql).close()
@@ -117,7 +119,8 @@ class Visitors:
         """Refuse a name that somebody else may have given to this address."""
         if name.lower() not in (self._host, "localhost") and not _is_number(name):
             raise RefusedError(
-                421, "This server has no users, so it answers to its address alone, and to no name."
+                421,
+                "This server has no users, so it must be accessed by its address, not by another host name.",
             )
 
     def _logged_in(self, given: str, address: str) -> Visitor:
@@ -153,7 +156,7 @@ def check_origin(request: Request) -> None:
     """Raise RefusedError for a request that changes something, unless it comes from a page of this server."""
     origin = request.headers.get("origin", "")
     if urlsplit(origin).netloc != request.headers.get("host") or not origin:
-        raise RefusedError(403, "Only the page of this server can ask for that.")
+        raise RefusedError(403, "This request is accepted only from the server's own dashboard.")
 
 
 def _user_and_password(header: str) -> tuple[str, str]:
@@ -163,7 +166,7 @@ def _user_and_password(header: str) -> tuple[str, str]:
     except ValueError:
         text = ""
     if scheme.lower() != "basic" or ":" not in text:
-        raise RefusedError(401, "Log in by HTTP Basic.", _ASK)
+        raise RefusedError(401, "Log in with HTTP Basic authentication.", _ASK)
     user, _, password = text.partition(":")
     return user, password
 

@@ -71,7 +71,8 @@ def _fitting(batch: pa.RecordBatch, max_bytes: int, frames: bool) -> Iterator[by
         yield from _fitting(batch.slice(half), max_bytes, frames)
     else:
         raise ProgrammingError(
-            f"one row takes {len(request):,} bytes on its way, and the server takes {max_bytes:,}",
+            f"a single row is {len(request):,} bytes when encoded, exceeding the server limit of "
+            f"{max_bytes:,}",
             sqlstate="54000",
             hint="Write the rows to a Parquet file that the server can read.",
         )

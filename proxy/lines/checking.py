@@ -29,7 +29,7 @@ def checked_schema(stream: bytes | memoryview) -> pa.Schema:
             _check_is_uncompressed(message)
         with pa.ipc.open_stream(pa.py_buffer(stream)) as reader:
             if not reader.schema.names:
-                raise ValueError("they have no columns")
+                raise ValueError("the data has no columns")
             for field in reader.schema:
                 _check_type(field, field.name)
             for batch in reader:
@@ -38,13 +38,13 @@ def checked_schema(stream: bytes | memoryview) -> pa.Schema:
                     _check_values(column)
             return reader.schema
     except (pa.ArrowException, OSError, ValueError, struct.error) as error:
-        raise DataError(f"the rows that were sent are no sound Arrow: {error}", sqlstate="22P03") from None
+        raise DataError(f"invalid Arrow data: {error}", sqlstate="22P03") from None
 
 
 def _check_is_uncompressed(message: pa.ipc.Message) -> None:
     """A few compressed bytes may stand for any number, and pyarrow tells that only by making room for them."""
     if message.metadata_version != pa.ipc.MetadataVersion.V5:
-        raise NotSupportedError("rows are taken in version 5 of Arrow's metadata only")
+        raise NotSupportedError("only Arrow metadata version 5 is supported")
     if message.type not in ("record batch", "dictionary"):
         return
     metadata = message.metadata.to_pybytes()
@@ -52,7 +52,7 @@ def _check_is_uncompressed(message: pa.ipc.Message) -> None:
     if table is not None and message.type == "dictionary":
         table = _table_in(metadata, table, _DICTIONARY_DATA)
     if table is not None and _table_in(metadata, table, _COMPRESSION) is not None:
-        raise NotSupportedError("compressed Arrow is not taken", hint="Send the rows as they are.")
+        raise NotSupportedError("compressed Arrow data is not supported", hint="Send the rows uncompressed.")
 
 
 def _table_in(flatbuffer: bytes, table: int, field: int) -> int | None:
@@ -76,8 +76,8 @@ def _check_type(field: pa.Field, column: str) -> None:
         name = kind.extension_name
     if name:
         raise NotSupportedError(
-            f'column "{column}" has values of the Arrow extension {name}, which a server does not take',
-            hint="Send them as texts, and cast these in the statement.",
+            f'column "{column}" has unsupported Arrow extension type {name}',
+            hint="Send the values as strings and cast them in the statement.",
         )
     if kinds.is_dictionary(kind):
         _check_type(pa.field("", kind.value_type), column)
@@ -94,4 +94,4 @@ def _check_values(column: pa.Array) -> None:
     counts.validate(full=True)
     least, most = (one.as_py() or 0 for one in pc.min_max(counts).values())
     if least < 0 or most > _END_OF_DAY[column.type.unit]:
-        raise ValueError("a time is outside of the day")
+        raise ValueError("time value is out of range")

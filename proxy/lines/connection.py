@@ -120,13 +120,13 @@ class LinesConnection(Connection[Message]):
         found = self._reader.feed(data)
         begins = next((index for index, one in enumerate(found) if isinstance(one, requests.StartTls)), None)
         if begins is not None and (begins + 1 < len(found) or not self._reader.splitter.is_at_boundary):
-            raise OperationalError("something stands behind starttls that is not encrypted", sqlstate="08P01")
+            raise OperationalError("received unencrypted data after starttls", sqlstate="08P01")
         return [self._enqueued(one) for one in found]
 
     def eof_received(self) -> bool:
         """The client sends nothing more: its last line may lack the line break."""
         if self._reader.splitter.is_in_frame:
-            self._put([Fatal(OperationalError("the connection ended inside a frame", sqlstate="08P01"))])
+            self._put([Fatal(OperationalError("connection closed inside a frame", sqlstate="08P01"))])
         elif not self._reader.splitter.is_at_boundary:
             self._put(self._messages(b"\n"))
         self.server.loop.call_later(PROBE_S, self._probe)
@@ -222,7 +222,7 @@ class LinesConnection(Connection[Message]):
         if not self.is_private and self.server.requires_tls and not isinstance(request, requests.Ping):
             self._leave(
                 OperationalError(
-                    "this server takes encrypted connections only",
+                    "this server accepts only encrypted connections",
                     sqlstate="28000",
                     hint="Send starttls first.",
                 )
@@ -280,12 +280,12 @@ class LinesConnection(Connection[Message]):
 
     def _out_of_order(self, request: requests.Request) -> None:
         if isinstance(request, requests.StartTls):
-            self._leave(OperationalError("this connection cannot be encrypted", sqlstate="0A000"))
+            self._leave(OperationalError("TLS is not available on this connection", sqlstate="0A000"))
         if self._state in (State.GUARDED, State.CHALLENGED):
-            hint = 'The first request is {"login": …}.'
-            self._leave(OperationalError("nobody has logged in yet", sqlstate="28000", hint=hint))
+            hint = 'The first request must be {"login": …}.'
+            self._leave(OperationalError("not logged in", sqlstate="28000", hint=hint))
         identifier = request.id if isinstance(request, requests.Statements) else None
-        error = ProgrammingError("this request cannot come here", sqlstate="08P01")
+        error = ProgrammingError("request is not allowed in the current connection state", sqlstate="08P01")
         self.send(replies.error(identifier, error))
         self.flush()
 
@@ -314,22 +314,22 @@ class LinesConnection(Connection[Message]):
     def _check_password(self, login: requests.Login) -> None:
         if login.password is None:
             raise OperationalError(
-                "a log-in needs a password",
+                "login requires a password",
                 sqlstate="28000",
                 hint='Send "scram" (SCRAM-SHA-256), or "password".',
             )
         if not self.is_private:
             raise OperationalError(
-                "a password is not taken over a connection that is not encrypted",
+                "cannot accept a password over an unencrypted connection",
                 sqlstate="28000",
-                hint="Send starttls first, or log in by SCRAM-SHA-256.",
+                hint="Send starttls first, or log in with SCRAM-SHA-256.",
             )
         self.server.log_ins.authentication.check(login.user, login.password)
 
     def _check_response(self, scram: str) -> None:
         exchange = self._exchange
         if exchange is None:
-            raise InternalError("a response without a challenge")
+            raise InternalError("received a response without a challenge")
         try:
             if self._login is not None:
                 # Others may have failed while this one waited: many at once are no way to guess faster.
@@ -409,7 +409,7 @@ class LinesConnection(Connection[Message]):
                 return
             statements = _statements(request)
             if self._sent is not None and len(statements) > 1 and not self.is_trusted:
-                raise ProgrammingError("rows that are sent ahead are for one statement", sqlstate="42601")
+                raise ProgrammingError("uploaded rows require a single statement", sqlstate="42601")
             if not statements:
                 self.send(replies.end(request.id, "", None, self._transaction, more=False))
             for index, one in enumerate(statements):
@@ -421,7 +421,7 @@ class LinesConnection(Connection[Message]):
             self._fail(request, _moved(error, base))
         except Exception as error:
             if not isinstance(error, RecursionError):
-                log.exception("while running a statement")
+                log.exception("unexpected error while running a statement")
             self._fail(request, as_error(error))
         finally:
             self._is_subscribed = False
@@ -480,7 +480,7 @@ class LinesConnection(Connection[Message]):
         if held is None or held.id != job.request.id:
             raise QueryCanceledError(
                 "canceling statement due to user request",
-                detail="No rows are held for this id: a cancel or the next statement gives them up.",
+                detail="No rows are buffered for this id. A cancel request or the next statement discards them.",
             )
         try:
             second = held.as_arrow() if job.request.arrow else None
@@ -570,15 +570,15 @@ def _statements(request: requests.Statements) -> tuple[StatementText, ...]:
     found = split_script(request.sql).all_statements()
     if request.parameters is not None and len(found) > 1:
         raise ProgrammingError(
-            "several statements cannot have parameters",
+            "cannot use parameters with multiple statements",
             sqlstate="42601",
-            hint="Send each in a request of its own, one behind the other.",
+            hint="Send each statement in a separate request.",
         )
     return found
 
 
 def _stopping() -> QueryCanceledError:
-    return QueryCanceledError("terminating connection: the server stops", sqlstate="57P01", retryable=True)
+    return QueryCanceledError("terminating connection due to shutdown", sqlstate="57P01", retryable=True)
 
 
 def _moved(error: Error, base: int) -> Error:

@@ -109,7 +109,7 @@ class Splitter:
     def _refuse_line(self) -> NoReturn:
         self._begun.clear()
         raise OperationalError(
-            f"a line is longer than {self.max_bytes:,} bytes",
+            f"line exceeds the limit of {self.max_bytes:,} bytes",
             sqlstate="54000",
             hint="Send values as parameters of several statements.",
         )

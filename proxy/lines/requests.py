@@ -157,9 +157,9 @@ class Reader:
             return Rows(received)
         if b" HTTP/1." in received and _HTTP.fullmatch(received):
             raise OperationalError(
-                "this is the line protocol, not HTTP",
+                "this port serves the line protocol, not HTTP",
                 sqlstate="08P01",
-                hint="The page for browsers is at the address that --http gives.",
+                hint="The dashboard is served at the --http address.",
             )
         return self._read(received)
 
@@ -180,9 +180,9 @@ def read_line(line: bytes) -> Request | None:
     try:
         text = line.decode().strip()
     except UnicodeDecodeError as error:
-        return Malformed(DataError(f"a line is not UTF-8 (byte {error.start})", sqlstate="22021"))
+        return Malformed(DataError(f"line is not valid UTF-8 (byte {error.start})", sqlstate="22021"))
     if "\0" in text:
-        return Malformed(DataError("a line has a zero byte", sqlstate="22021"))
+        return Malformed(DataError("line contains a zero byte", sqlstate="22021"))
     if not text:
         return None
     if not text.startswith("{"):
@@ -194,16 +194,16 @@ def read_line(line: bytes) -> Request | None:
                 fields, ensure_ascii=False
             ).encode()  # Escapes may spell half a surrogate, which is no text.
     except RecursionError:
-        return Malformed(_protocol_error("a line of JSON nests too deep"))
+        return Malformed(_protocol_error("JSON is nested too deeply"))
     except UnicodeEncodeError:
-        return Malformed(DataError("a text has half a surrogate pair", sqlstate="22021"))
+        return Malformed(DataError("string contains an unpaired surrogate", sqlstate="22021"))
     except ValueError as error:
-        return Malformed(_protocol_error(f"a line begins with {{ but is no JSON object: {error}"))
+        return Malformed(_protocol_error(f"line begins with {{ but is not a valid JSON object: {error}"))
     return _read_object(fields)
 
 
 def _no_constant(name: str) -> NoReturn:
-    raise ValueError(f"{name} is not JSON")
+    raise ValueError(f"{name} is not valid JSON")
 
 
 _decoder = json.JSONDecoder(parse_constant=_no_constant)
@@ -213,18 +213,18 @@ def _read_object(fields: dict[str, Any]) -> Request:
     identifier = fields.get("id")
     if not _is_id(identifier):
         return Malformed(
-            _protocol_error(f"an id is a text of up to {MAX_ID_CHARACTERS} characters or an integer")
+            _protocol_error(f"id must be an integer or a string of up to {MAX_ID_CHARACTERS} characters")
         )
     kinds = [name for name in _READERS if name in fields] or [name for name in _FOR_ARROW if name in fields]
     if len(kinds) != 1:
         wanted = ", ".join(f'"{name}"' for name in _READERS)
-        return Malformed(_protocol_error(f"a request has one of the keys {wanted}"), identifier)
+        return Malformed(_protocol_error(f"request must have exactly one of the keys {wanted}"), identifier)
     try:
         return (_READERS.get(kinds[0]) or _FOR_ARROW[kinds[0]])(fields)
     except Error as error:
         return Malformed(error, identifier)
     except RecursionError:
-        return Malformed(_protocol_error("a line of JSON nests too deep"), identifier)
+        return Malformed(_protocol_error("JSON is nested too deeply"), identifier)
 
 
 def _is_id(value: Any) -> bool:
@@ -244,10 +244,10 @@ def _statements(fields: dict[str, Any]) -> Statements:
         case dict():
             parameters = {name: read_described(one) for name, one in given.items()}
         case _:
-            raise _protocol_error('"params" is an array or an object')
+            raise _protocol_error('"params" must be an array or an object')
     per_line = fields.get("rows_per_line", 1)
     if isinstance(per_line, bool) or not isinstance(per_line, int) or per_line < 1:
-        raise _protocol_error('"rows_per_line" is a positive integer')
+        raise _protocol_error('"rows_per_line" must be a positive integer')
     return Statements(
         fields.get("id"),
         sql,
@@ -263,14 +263,14 @@ def _statements(fields: dict[str, Any]) -> Statements:
 def _fetch(fields: dict[str, Any]) -> Fetch:
     wishes = _statements({**fields, "sql": ""})
     if wishes.arrow == LOSSLESS:
-        raise _protocol_error(f'rows that are held come as values, or as Arrow that is "{PLAIN}"')
+        raise _protocol_error(f'buffered rows can be fetched only as values or as "{PLAIN}" Arrow')
     return Fetch(wishes.id, "", rows_per_line=wishes.rows_per_line, arrow=wishes.arrow, frames=wishes.frames)
 
 
 def _flag(fields: dict[str, Any], name: str) -> bool:
     value = fields.get(name, False)
     if not isinstance(value, bool):
-        raise _protocol_error(f'"{name}" is true or false')
+        raise _protocol_error(f'"{name}" must be true or false')
     return value
 
 
@@ -279,7 +279,7 @@ def _arrow(fields: dict[str, Any]) -> str:
     if arrow is True:
         return LOSSLESS  # So nodes ask each other, those of earlier versions too.
     if arrow not in ("", PLAIN, LOSSLESS):
-        raise _protocol_error(f'"arrow" is "{PLAIN}" or "{LOSSLESS}"')
+        raise _protocol_error(f'"arrow" must be "{PLAIN}" or "{LOSSLESS}"')
     return str(arrow)
 
 
@@ -291,7 +291,7 @@ def _rows(fields: dict[str, Any]) -> Rows:
 def _undefined(fields: dict[str, Any]) -> Undefined:
     names = fields["undefined"]
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
-        raise _protocol_error('"undefined" is an array of names')
+        raise _protocol_error('"undefined" must be an array of names')
     return Undefined(fields.get("id"), names)
 
 
@@ -299,7 +299,7 @@ def _cancel(fields: dict[str, Any]) -> Cancel:
     if fields["cancel"] is True:
         return Cancel(None)
     if fields["cancel"] is None or not _is_id(fields["cancel"]):
-        raise _protocol_error('"cancel" is the id of a request, or true')
+        raise _protocol_error('"cancel" must be a request id or true')
     return Cancel(fields["cancel"], _flag(fields, "spare"))
 
 
@@ -307,7 +307,7 @@ def _ping(fields: dict[str, Any]) -> Ping:
     token = fields["ping"]
     if isinstance(token, dict | list) or (isinstance(token, str) and len(token) > MAX_ID_CHARACTERS):
         raise _protocol_error(
-            f'"ping" is a number, a text of up to {MAX_ID_CHARACTERS} characters, true or null'
+            f'"ping" must be a number, a string of up to {MAX_ID_CHARACTERS} characters, true or null'
         )
     return Ping(token)
 
@@ -315,13 +315,13 @@ def _ping(fields: dict[str, Any]) -> Ping:
 def _login(fields: dict[str, Any]) -> Login:
     login = fields["login"]
     if not isinstance(login, dict):
-        raise _protocol_error('"login" is an object')
+        raise _protocol_error('"login" must be an object')
     version = login.get("protocol", VERSION)
     if version != VERSION or isinstance(version, bool):
         raise OperationalError(
-            f"version {version} of the protocol is not spoken here",
+            f"protocol version {version} is not supported",
             sqlstate="0A000",
-            hint=f"This server speaks version {VERSION}.",
+            hint=f"This server supports version {VERSION}.",
         )
     return Login(
         _text(login, "user", ""),
@@ -335,15 +335,15 @@ def _login(fields: dict[str, Any]) -> Login:
 def _text(fields: dict[str, Any], name: str, default: Any = ...) -> Any:
     value = fields.get(name, default)
     if value is not default and not isinstance(value, str):
-        raise _protocol_error(f'"{name}" is a text')
+        raise _protocol_error(f'"{name}" must be a string')
     if isinstance(value, str) and "\0" in value:
-        raise DataError(f'"{name}" has a zero byte', sqlstate="22021")
+        raise DataError(f'"{name}" contains a zero byte', sqlstate="22021")
     return value
 
 
 def _protocol_error(message: str) -> ProgrammingError:
     return ProgrammingError(
-        message, sqlstate="08P01", hint="docs/specifications/line-protocol.md tells what a line may be."
+        message, sqlstate="08P01", hint="See docs/specifications/line-protocol.md for the request format."
     )
 
 

@@ -300,7 +300,9 @@ def read_described(value: Any) -> Any:
         return value
     if "type" not in value or "value" not in value or not isinstance(value["type"], str):
         raise DataError(
-            "an object is no value by itself", sqlstate="22P02", hint='Give {"type": "…", "value": …}.'
+            'a JSON object is not a valid value without "type" and "value"',
+            sqlstate="22P02",
+            hint='Give {"type": "…", "value": …}.',
         )
     kind, inner = parse_type(value["type"]), value["value"]
     if inner is None:
@@ -310,7 +312,7 @@ def read_described(value: Any) -> Any:
             _read_open(kind, inner) if not kind.parts and kind.name in _OPEN else _read_strictly(kind, inner)
         )
     except (ValueError, TypeError, KeyError, AttributeError, ArithmeticError) as error:
-        raise DataError(f"this is no value of type {value['type']}: {error}", sqlstate="22P02") from None
+        raise DataError(f"invalid value for type {value['type']}: {error}", sqlstate="22P02") from None
 
 
 _WIDE_ENOUGH = Context(prec=80)
@@ -328,7 +330,7 @@ def _read_open(kind: Type, value: Any) -> Any:
             return [read_described(one) for one in value]
         case "MAP", list():
             return {read_described(key): read_described(one) for key, one in value}
-    raise ValueError("it has another form")
+    raise ValueError("wrong format")
 
 
 def _read_strictly(kind: Type, value: Any) -> Any:
@@ -348,7 +350,11 @@ def _read_strictly(kind: Type, value: Any) -> Any:
     if name in _TIMESTAMPS | _TIMES:
         read = values.read_timestamp(value) if name in _TIMESTAMPS else values.read_time(value)
         if (read.tzinfo is None) == ("ZONE" in name or "TZ" in name):
-            raise ValueError("it must have an offset" if read.tzinfo is None else "it must have no offset")
+            raise ValueError(
+                "a time zone offset is required"
+                if read.tzinfo is None
+                else "a time zone offset is not allowed"
+            )
         return read
     if name in _DATES:
         return values.read_date(value)
@@ -360,7 +366,7 @@ def _read_strictly(kind: Type, value: Any) -> Any:
         return tuple(_read_strictly(part, one) for part, one in zip(parts, value, strict=True))
     if name == "STRUCT":
         if set(_require(value, dict)) != set(kind.names):
-            raise ValueError(f"its members are {', '.join(kind.names)}")
+            raise ValueError(f"expected the fields {', '.join(kind.names)}")
         return {one: _read_strictly(part, value[one]) for one, part in zip(kind.names, parts, strict=True)}
     if name == "MAP":
         keys = [_read_strictly(parts[0], key) for key, _ in value]
@@ -371,12 +377,12 @@ def _read_strictly(kind: Type, value: Any) -> Any:
         return value if reader is None else reader(value)
     if name in ("UNION", "VARIANT"):
         return read_described(value)
-    raise ProgrammingError(f"there is no type {name}", sqlstate="42704")
+    raise ProgrammingError(f"type {name} does not exist", sqlstate="42704")
 
 
 def _require(value: Any, *kinds: type) -> Any:
     if not isinstance(value, kinds) or (isinstance(value, bool) and bool not in kinds):
-        raise ValueError("it has another form")
+        raise ValueError("wrong format")
     return value
 
 
@@ -398,5 +404,5 @@ def _read_decimal(kind: Type, value: Any) -> Decimal:
     if not read.is_finite() or abs(read) >= Decimal(10) ** (precision - scale):
         raise DataError(f"{value} is out of range for DECIMAL({precision},{scale})", sqlstate="22003")
     if -read.as_tuple().exponent > scale:  # type: ignore[operator]  # finite, so it is a number
-        raise DataError(f"{value} has more than {scale} digits behind the point", sqlstate="22003")
+        raise DataError(f"{value} has more than {scale} digits after the decimal point", sqlstate="22003")
     return read.quantize(Decimal(1).scaleb(-scale), context=_WIDE_ENOUGH)

@@ -22,7 +22,7 @@ from .framing import Frame
 
 _IN_MEMORY_BYTES = 8 << 20
 _LENGTH_BYTES = 4
-_FAILED = "cannot keep the rows that were sent"
+_FAILED = "cannot store the uploaded rows"
 
 
 class SentRows:
@@ -41,7 +41,7 @@ class SentRows:
         try:
             self._keep(data if isinstance(data, Frame) else binascii.a2b_base64(data, strict_mode=True))
         except binascii.Error as error:
-            self.fail(DataError(f"the rows that were sent are not base64: {error}", sqlstate="22P03"))
+            self.fail(DataError(f"uploaded rows are not valid base64: {error}", sqlstate="22P03"))
         except OSError as error:
             self.fail(file_error(error, _FAILED))
         except Error as error:
@@ -67,7 +67,7 @@ class SentRows:
         if self._schema is None:
             self._schema = schema
         elif not schema.equals(self._schema):
-            raise DataError("the rows that were sent have not all the same columns", sqlstate="42804")
+            raise DataError("uploaded rows do not all have the same columns", sqlstate="42804")
         self._file.write(len(stream).to_bytes(_LENGTH_BYTES))
         self._file.write(stream)
 
@@ -85,4 +85,4 @@ def _schema_of(stream: bytes | Frame) -> pa.Schema:
     try:
         return pa.ipc.open_stream(pa.py_buffer(stream)).schema
     except (pa.ArrowException, OSError) as error:
-        raise DataError(f"the rows that were sent are no sound Arrow: {error}", sqlstate="22P03") from None
+        raise DataError(f"invalid Arrow data: {error}", sqlstate="22P03") from None

@@ -87,7 +87,7 @@ def read_interval(text: str) -> timedelta:
     """The interval that `interval` wrote. Raises ValueError."""
     found = _INTERVAL.fullmatch(text)
     if found is None:
-        raise ValueError("an interval looks like P3DT4H5M6.789S")
+        raise ValueError("expected an interval such as P3DT4H5M6.789S")
     days, hours, minutes, seconds = (int(found[part] or 0) for part in (2, 3, 4, 5))
     microseconds = int((found[6] or "").ljust(6, "0"))
     read = timedelta(days, seconds, microseconds, hours=hours, minutes=minutes)
@@ -97,14 +97,14 @@ def read_interval(text: str) -> timedelta:
 def read_date(text: str) -> date:
     """`YYYY-MM-DD`. Raises ValueError."""
     if len(text) != 10 or text[4] != "-":
-        raise ValueError("a date looks like 2026-01-31, from year 1 to 9999")
+        raise ValueError("expected a date such as 2026-01-31, with a year from 1 to 9999")
     return date.fromisoformat(text)
 
 
 def read_time(text: str) -> time:
     """`HH:MM:SS`, with a fraction and an offset if there are such. Raises ValueError."""
     if text[2:3] != ":" or text.startswith("24"):
-        raise ValueError("a time looks like 23:59:59.999999")
+        raise ValueError("expected a time such as 23:59:59.999999")
     return time.fromisoformat(text)
 
 
@@ -117,7 +117,9 @@ def read_timestamp(text: str) -> datetime:
         or text[10:11] not in ("T", " ", "")
         or text[11:13] == "24"
     ):
-        raise ValueError("a timestamp looks like 2026-01-31T23:59:59.999999, from year 1 to 9999")
+        raise ValueError(
+            "expected a timestamp such as 2026-01-31T23:59:59.999999, with a year from 1 to 9999"
+        )
     return datetime.fromisoformat(text)
 
 
@@ -139,8 +141,8 @@ def described(value: Any) -> Any:
         writer = next((known for kind, known in _WRITERS.items() if isinstance(value, kind)), None)
     if writer is None:
         raise ProgrammingError(
-            f"a value of Python's type {type(value).__name__} cannot be sent", sqlstate="22023",
-            hint="Send a number, text, bytes, date, time, interval, UUID, or a list or dict of such.",
+            f'cannot send a value of Python type {type(value).__name__}', sqlstate="22023",
+            hint='Send a number, string, bytes, date, time, interval or UUID, or a list or dict of these.',
         )  # fmt: skip
     return writer(value)
 

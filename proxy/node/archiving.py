@@ -117,7 +117,7 @@ class ClusterArchiving:
             heard = self._heard.setdefault(group.id, _Heard(now_s))
             status, silent_s = heard.status or fine, now_s - heard.at_s
             if silent_s > _PATIENCE_S or (heard.failure is not None and not _may_pass(heard.failure)):
-                why = "it does not answer" if heard.failure is None else heard.failure.message
+                why = "no response" if heard.failure is None else heard.failure.message
                 status = replace(status, lag_s=status.lag_s + silent_s, error=why)
             found[f'the group "{group.name}"'] = status
         return found
@@ -167,7 +167,7 @@ class ClusterArchiving:
                 interruption.check()
                 time.sleep(_AGAIN_S)
             if not is_done(status):
-                raise _lacks(guest, status.error or "the store takes too long", "58030")
+                raise _lacks(guest, status.error or "timed out waiting for the archive storage", "58030")
 
     def _tell(self, guest: Guest, wish: Wish) -> Status:
         id_ = guest.group.id
@@ -233,7 +233,8 @@ def _may_pass(error: Error) -> bool:
 
 def _lacks(guest: Guest, why: str, sqlstate: str) -> OperationalError:
     return OperationalError(
-        f'the archive lacks the group "{guest.group.name}": {why}',
+        f'could not archive the group "{guest.group.name}": {why}',
         sqlstate=sqlstate,
-        hint="SHOW GROUPS tells who is there. Each of its nodes must reach the store, and have the key file.",
+        hint="Check the group with SHOW GROUPS. Each of its nodes needs access to the archive storage and the key "
+        "file.",
     )

@@ -102,11 +102,11 @@ class Attendance:
                 if error.sqlstate == _REMOVED:
                     self._leave(error)
                     return
-                log.warning("cannot tell the others that this node is there: %s", error.message)
+                log.warning("could not report this node's liveness: %s", error.message)
                 self._closing.wait(ABSENT_S)
 
     def _leave(self, why: Error) -> None:
-        log.error("this node does not belong to the cluster any longer: %s", why.message)
+        log.error("this node is no longer a member of the cluster: %s", why.message)
         self._directory.leave()
         self._removed(why)
 
@@ -131,7 +131,7 @@ class Attendance:
         """Go by what the store says of the members. Raises errors.Error if this node is to announce itself anew."""
         known, told = self._directory.addresses, {one.member.number: one.member.address for one in members}
         if self._me.number not in told:
-            raise StoreUnavailableError("the coordination store has removed or lost this member")
+            raise StoreUnavailableError("this node is no longer registered in the coordination store")
         if known.keys() - told.keys():
             self._coordination.check()
         if known == told:
@@ -144,7 +144,7 @@ class Attendance:
         try:
             self._directory.keep(told)
         except OperationalError as error:  # When it starts again, it asks those that it remembers.
-            log.warning("the members' addresses are not kept: %s", error.message)
+            log.warning("could not save the member addresses: %s", error.message)
 
     def _introduce(self) -> None:
         """Tell the others where this node is, and hear where they are: a quorum of nodes that have moved meets so.
@@ -184,5 +184,5 @@ def _removal(whose: str) -> OperationalError:
     return OperationalError(
         f"{whose} was removed from the cluster",
         sqlstate=_REMOVED,
-        hint="Remove its directory, and it joins as a new node.",
+        hint="Delete its data directory to let it join as a new node.",
     )

@@ -83,7 +83,7 @@ class Balancer:
             else:
                 self._watch(now_s, interval_s)
         except Error as error:  # Such as a store or a group without a leader: the next look may find one.
-            log.debug("the balancer waits: %s", error.message)
+            log.debug("balancer is waiting: %s", error.message)
 
     def _watch(self, now_s: float, interval_s: float) -> None:
         if self._seen != "advise":
@@ -140,7 +140,7 @@ class Balancer:
         nodes = move.before if self._lacks_nodes(move) else move.after
         nodes = tuple(node for node in nodes if node in members)
         move = replace(move, after=nodes)
-        self._note(f"group {move.group}: a move of its replicas is unfinished; runs {move.statement}")
+        self._note(f"group {move.group}: replica move is incomplete; running {move.statement}")
         self._move(move)
 
     def _move(self, move: Move) -> None:
@@ -176,7 +176,7 @@ class Balancer:
             finally:
                 guarding.close()
             told = "".join(f"; {notice.message}" for notice in session.take_notices())
-        self._note(f"{statement} is done after {self._clock() - began_s:.1f} s{told}")
+        self._note(f"{statement} finished in {self._clock() - began_s:.1f} s{told}")
 
 
 def _is_at_work(task: Task) -> bool:

@@ -143,7 +143,7 @@ class NodeCluster:
                 raise OperationalError(
                     "there is no primary at the moment",
                     sqlstate="57P03",
-                    hint="Most nodes must reach each other; SHOW NODES tells who is there.",
+                    hint="A majority of the nodes must be able to reach each other. Check SHOW NODES.",
                     retryable=True,
                 )
             time.sleep(min(_STEP_S, timeout_s))
@@ -174,9 +174,9 @@ class NodeCluster:
         is_shown = journal.wait_defined if only_definitions else journal.wait_applied
         if position and not is_shown(position, timeout_s):
             raise OperationalError(
-                "this node is behind, and does not show yet what the read must include",
+                "this node is lagging and has not yet applied the commits that the read requires",
                 sqlstate="57P03",
-                hint="Send it again, or read what there is: SET consistency = 'weak'.",
+                hint="Retry the statement, or allow stale reads with SET consistency = 'weak'.",
                 retryable=True,
             )
 
@@ -207,18 +207,18 @@ class NodeCluster:
         """
         if of_this_node and self._replica.is_full and self.has_quorum:
             raise OperationalError(
-                f'the disk of node "{self.node}" is full: it does not show what has changed since',
+                f'disk is full on node "{self.node}": it cannot apply new commits',
                 sqlstate="53100",
-                hint="Free some space there, or ask another node. "
-                "What this one has can be read: SET consistency = 'weak'.",
+                hint="Free disk space on that node, use another node, or allow stale reads with SET consistency = "
+                "'weak'.",
             )
         if self._primary() is not None or self.has_quorum:
             return
         if full := self._full(self._state.members):
             raise OperationalError(
-                f"too few nodes can take changes: the disk is full on {', '.join(full)}",
+                f"too few nodes can accept writes: the disk is full on {', '.join(full)}",
                 sqlstate="53100",
-                hint="Free some space there; the cluster goes on by itself then.",
+                hint="Free disk space on those nodes. The cluster then resumes automatically.",
             )
 
     # What admin commands tell.
@@ -276,7 +276,7 @@ class NodeCluster:
         target = None if to is None else self._member(to)
         if target is not None and target.state is MemberState.DRAINING:
             raise OperationalError(
-                f'node "{target.name}" is drained, and takes no offices',
+                f'node "{target.name}" is drained and cannot become the primary',
                 sqlstate="55000",
                 hint=f"RESUME NODE {target.name} first.",
             )
@@ -300,7 +300,7 @@ class NodeCluster:
         until(lambda: self._is_heard_of(self._primary(), but=primary) or not self.has_quorum, timeout_s)
         now = self._primary()
         if now is None:
-            raise _no_primary("the primary has given up its office, and no other node could take it")
+            raise _no_primary("the primary stepped down, and no other node could take over")
         return next((one.name for one in self._state.members if one.number == now), str(now))
 
     def _is_heard_of(self, primary: int | None, *, but: int) -> bool:
@@ -326,7 +326,7 @@ class NodeCluster:
         is_present = self._detector.is_there(member.number)
         if is_present and member.state is not MemberState.DRAINING:
             raise OperationalError(
-                f'node "{node}" is there, and may be in use',
+                f'node "{node}" is still running and may be in use',
                 sqlstate="55006",
                 hint=f"DRAIN NODE {node} first.",
             )
@@ -348,9 +348,7 @@ class NodeCluster:
         members = [member for member in self._state.members if member.name in there]
         primary = self._primary()
         if primary is None:
-            raise OperationalError(
-                "there is no primary that replicas could be compared with", sqlstate="57P03"
-            )
+            raise OperationalError("cannot compare replicas: there is no primary", sqlstate="57P03")
         if primary == self._links.me.number:
             self._replica.journal.append(Record(Kind.MARK, run))
         else:
@@ -381,15 +379,15 @@ class NodeCluster:
         member = self._member(node)
         if member.number == self._primary():
             raise OperationalError(
-                f'node "{node}" is the primary, whose replica the others follow',
+                f'cannot repair node "{node}" because it is the primary',
                 sqlstate="55000",
-                hint="FAILOVER first, then repair it.",
+                hint="Run FAILOVER first, then repair the node.",
             )
         if member.number == self._links.me.number:
             raise OperationalError(
-                "a node cannot repair itself while it serves this session",
+                "cannot repair the node that this session is connected to",
                 sqlstate="55000",
-                hint="Give the statement on another node.",
+                hint="Run the statement on another node.",
             )
         before = self._started_at(member)
         b"".join(self._links.ask(member.number, _REPAIR, b"", _ASK_S))
@@ -402,7 +400,7 @@ class NodeCluster:
 
         if not until(follows, timeout_s):
             raise OperationalError(
-                f'node "{node}" does not follow again yet', sqlstate="57P03", retryable=True
+                f'node "{node}" has not resumed replication yet', sqlstate="57P03", retryable=True
             )
 
     def _started_at(self, member: Member) -> float | None:
@@ -413,7 +411,9 @@ class NodeCluster:
         for member in self._state.members:
             if member.name == name:
                 return member
-        raise ProgrammingError(f'there is no node "{name}"', sqlstate="42704", hint="SHOW NODES lists them.")
+        raise ProgrammingError(
+            f'node "{name}" does not exist', sqlstate="42704", hint="Use SHOW NODES to list the nodes."
+        )
 
     # What other nodes ask.
 
@@ -423,7 +423,7 @@ class NodeCluster:
         return [b""]
 
     def _answer_repair(self, peer: Peer, _: bytes) -> Iterable[bytes]:
-        self._replica.give_up(f"node {peer.node.name} has asked for its repair")
+        self._replica.give_up(f"repair requested by node {peer.node.name}")
         return [b""]
 
     def _answer_mark(self, _: Peer, request: bytes) -> Iterable[bytes]:
@@ -436,10 +436,10 @@ class NodeCluster:
         return [b"%d\n" % position, encode(checksums)]
 
 
-def _no_primary(what: str = "there is no primary that could hand over") -> OperationalError:
+def _no_primary(what: str = "there is no primary to hand over leadership") -> OperationalError:
     return OperationalError(
         what,
         sqlstate="57P03",
-        hint="Most nodes must reach each other; SHOW NODES tells who is there.",
+        hint="A majority of the nodes must be able to reach each other. Check SHOW NODES.",
         retryable=True,
     )

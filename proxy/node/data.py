@@ -136,7 +136,7 @@ class Data:
             if others:
                 self._give_up_vote(sorted(others))
             else:
-                hint = "No other node has a copy of its files, so they are kept. Start it again."
+                hint = "The files were kept because no other node has a copy. Restart the node."
                 why = OperationalError(why.message, sqlstate="58030", hint=hint)
         if not self._closing.is_set():
             self._tell_failed(why)
@@ -162,7 +162,7 @@ class Data:
                 if error.message not in told:
                     told.add(error.message)
                     log.info(
-                        "this node keeps its files until node %d sends new ones: %s", number, error.message
+                        "keeping the local files until node %d sends a new copy: %s", number, error.message
                     )
                 self._closing.wait(_PAUSE_S)
 
@@ -172,7 +172,7 @@ class Data:
         So it begins anew, as a learner.
         """
         if not self.replica.is_primary:
-            raise not_primary("another one has the newest files")
+            raise not_primary("another node has the latest files")
         number, driver = peer.node.number, self.journal.driver
         if number in driver.status().membership.members:
             driver.change_membership(Change(ChangeKind.REMOVE, number), _CHANGE_S)
@@ -195,17 +195,17 @@ def copy_files(path: Path, links: Links, others: Sequence[int], check: Callable[
         except Error as error:
             is_full = error.sqlstate == _DISK_FULL
             if is_full and base_backup.forget_old(path):
-                log.warning("removes its old files, to have room for those of node %d", number)
+                log.warning("removing the old files to free space for the copy from node %d", number)
                 continue  # The primary is there, and has everything.
             if not error.retryable and error.sqlstate[:2] in _OWN_FAILURES and not is_full:
                 raise
             if error.message not in told:
                 told.add(error.message)
                 level = logging.WARNING if is_full else logging.INFO
-                log.log(level, "no copy of the database from node %d yet: %s", number, error.message)
+                log.log(level, "could not copy the database from node %d yet: %s", number, error.message)
             time.sleep(_ROOM_S if is_full else _PAUSE_S)
         else:
-            log.info("has a copy of the database from node %d", number)
+            log.info("copied the database from node %d", number)
             return
 
 

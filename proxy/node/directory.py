@@ -73,9 +73,10 @@ class NodeDirectory:
         path = path.absolute()
         if (home_in(path) / CATALOG_NAME).exists() and not (path / FILE_NAME).exists():
             raise OperationalError(
-                f'"{path}" holds a database that belongs to no cluster',
+                f'"{path}" contains a database that is not part of a cluster',
                 sqlstate="58P01",
-                hint=f"Give the node a new directory: --data DIR --from {path} founds a cluster with a copy of it.",
+                hint=f"Use a new data directory: --data DIR --from {path} creates a cluster from a copy of this "
+                "database.",
             )
         make_directory(path)
         try:
@@ -88,7 +89,7 @@ class NodeDirectory:
                 raise OperationalError(
                     f'node "{name}" was removed from its cluster',
                     sqlstate="42710",
-                    hint=f'Remove the directory "{path}", and it joins as a new node.',
+                    hint=f'Delete the directory "{path}" to let it join as a new node.',
                 )
             return cls(path, lock, *known)
         except BaseException:
@@ -174,7 +175,7 @@ def make_directory(path: Path) -> None:
             path.mkdir(0o700, exist_ok=True)
             sync_directory(path.parent)
     except OSError as error:
-        raise file_error(error, f'cannot make the directory "{path}"') from None
+        raise file_error(error, f'cannot create the directory "{path}"') from None
 
 
 def _read(path: Path, name: str) -> tuple[NodeIdentity, dict[int, str], bool]:
@@ -187,7 +188,7 @@ def _read(path: Path, name: str) -> tuple[NodeIdentity, dict[int, str], bool]:
         found = json.loads(file.read_text())
         if found["format"] != FORMAT:
             raise OperationalError(
-                f'"{file}" has the format {found["format"]}, which this version of duckraft does not know',
+                f'''"{file}" has format {found["format"]}, which this version of duckraft does not support''',
                 sqlstate="XX001",
                 hint="Use the version that wrote it, or a later one.",
             )
@@ -198,15 +199,15 @@ def _read(path: Path, name: str) -> tuple[NodeIdentity, dict[int, str], bool]:
         raise file_error(error, f'cannot read "{file}"') from None
     except (ValueError, KeyError, TypeError, AttributeError):
         raise OperationalError(
-            f'"{file}" is damaged',
+            f'"{file}" is corrupt',
             sqlstate="XX001",
-            hint="Put it back from a backup, or have the node join anew.",
+            hint="Restore it from a backup, or add the node to the cluster again as a new node.",
         ) from None
     if identity.name != name:
         raise OperationalError(
             f'the directory "{path}" belongs to the node "{identity.name}"',
             sqlstate="42710",
-            hint=f'Start it as "{identity.name}", or give "{name}" a directory of its own.',
+            hint=f'Start the node as "{identity.name}", or use a separate directory for "{name}".',
         )
     return identity, addresses, uses_etcd
 

@@ -158,9 +158,9 @@ class Duties:
         replicas = self._replica.journal.driver.status().membership.members
         trouble = self._coordination.look_after(replicas if self._replica.is_primary else None)
         if bool(trouble) != bool(self._store_trouble):
-            message = "the coordination store can be used again"
+            message = "the coordination store is available again"
             if trouble:
-                message = f"members and settings of the cluster cannot be changed: {trouble}"
+                message = f"cluster membership and settings cannot be changed: {trouble}"
             self.events.note("coordination", self._links.me.name, message)
         self._store_trouble = trouble
 

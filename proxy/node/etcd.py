@@ -34,8 +34,8 @@ _FILE_NAME = "etcd-copy.json"
 _ANSWER_S = 2.0
 _PAUSE_S = 0.5
 _PUT_BACK = (
-    "The primary puts them back, unless nodes have joined while it was cut off from etcd: then have another node do so "
-    "by FAILOVER."
+    "The primary restores them automatically. If nodes joined while it could not reach etcd, run FAILOVER so "
+    "that another node restores them."
 )
 
 _Answer = TypeVar("_Answer")
@@ -47,11 +47,11 @@ def open_etcd(options: EtcdOptions) -> EtcdStore:
     """The cluster's part of an etcd, which need not be there yet. Raises errors.Error for options that do not fit."""
     if (options.user is None) != (options.password_file is None):
         raise ProgrammingError(
-            "who logs in to etcd needs both --etcd-user and --etcd-password-file", sqlstate="22023"
+            "etcd authentication requires both --etcd-user and --etcd-password-file", sqlstate="22023"
         )
     login = None
     if options.user is not None and options.password_file is not None:
-        what = "the password for etcd"
+        what = "the etcd password file"
         login = Login(options.user, as_text(read_own_file(options.password_file, what), what))
     return EtcdStore(
         options.end_points,
@@ -73,7 +73,8 @@ def cluster_to_join(etcd: Store) -> str:
         cluster = owner(etcd, timeout_s=_ANSWER_S)
         if cluster is None:
             raise StoreUnavailableError(
-                "no cluster uses these keys of etcd yet: it is founded by its first node, with the same --etcd-prefix"
+                "no cluster exists under this etcd prefix yet: start its first node with the same "
+                "--etcd-prefix"
             )
         return cluster
 
@@ -88,7 +89,7 @@ def _patiently(ask: Callable[[], _Answer]) -> _Answer:
         except StoreUnavailableError as error:
             if _described(error) != told:
                 told = _described(error)
-                log.warning("waits for etcd: %s", told)
+                log.warning("waiting for etcd: %s", told)
             time.sleep(_PAUSE_S)
 
 
@@ -110,7 +111,7 @@ class EtcdCoordination(Coordination):
         try:
             found = owner(self._etcd, timeout_s=_ANSWER_S)
         except StoreUnavailableError as error:
-            log.warning("starts without etcd, by what was known last: %s", _described(error))
+            log.warning("starting without etcd, using the last known state: %s", _described(error))
             return
         if found not in (None, self._cluster):
             raise _another_cluster()
@@ -132,7 +133,7 @@ class EtcdCoordination(Coordination):
             if replicas is None or not self._knows(replicas):
                 return f"etcd has lost keys of this cluster. {_PUT_BACK}"
             if self._copied.put_back():
-                log.warning("etcd had lost keys of this cluster, which are there again")
+                log.warning("restored the keys of this cluster that etcd had lost")
         except Error as error:
             return _described(error)
         return ""
@@ -156,7 +157,7 @@ def _another_cluster() -> ProgrammingError:
     return ProgrammingError(
         "the keys in etcd belong to another cluster",
         sqlstate="22023",
-        hint="--etcd and --etcd-prefix must be those with which this node's cluster was founded.",
+        hint="--etcd and --etcd-prefix must match the values with which this node's cluster was created.",
     )
 
 

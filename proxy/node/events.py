@@ -58,17 +58,17 @@ class Events:
         be there, which drained and removed ones need not; None for all. vacant_s: for how long there was no primary.
         """
         for name in sorted(there - self._there):
-            self.note("present", name, f"node {name} is there")
+            self.note("present", name, f"node {name} is reachable")
         for name in sorted(self._there - there):
             if awaited is None or name in awaited:
-                self.note("lost", name, f"node {name} is not heard from any more")
+                self.note("lost", name, f"node {name} is unreachable")
         self._there = there
         reports = [one.report for one in heard.values() if one.report.name in there]
         unwell = {one.name: ", ".join(one.ailments) for one in reports if one.health < UNWELL}
         for name in sorted(unwell.keys() - self._unwell):
-            self.note("unwell", name, f"node {name} is not well: {unwell[name]}")
+            self.note("unwell", name, f"node {name} is unhealthy: {unwell[name]}")
         for name in sorted((self._unwell - unwell.keys()) & there):
-            self.note("well", name, f"node {name} is well again")
+            self.note("well", name, f"node {name} is healthy again")
         self._unwell = set(unwell)
         self._compare_primary(heard, vacant_s)
 
@@ -76,7 +76,9 @@ class Events:
         if vacant_s > _VACANT_S and self._primary and not self._is_vacant:
             self._is_vacant = True
             self.note(
-                "no_primary", self._primary, f"node {self._primary} was the primary, and there is none now"
+                "no_primary",
+                self._primary,
+                f"node {self._primary} is no longer the primary; the cluster has no primary",
             )
         is_found = self._is_vacant and vacant_s == 0
         primary = primary_among(heard)

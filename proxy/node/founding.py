@@ -40,7 +40,7 @@ def check(directory: Path, source: Path | None) -> None:
     for name in (COORDINATION_NAME, DATABASE_NAME, f"{DATABASE_NAME}.new", f"{DATABASE_NAME}.old"):
         if source.resolve().is_relative_to(directory.resolve() / name):
             raise ProgrammingError(
-                f'"{source}" is where the node keeps its own files',
+                f'cannot copy from "{source}": the node stores its own files there',
                 sqlstate="22023",
                 hint="Move the database elsewhere first.",
             )
@@ -66,7 +66,7 @@ def make_files(directory: Path, me: NodeIdentity, options: MemberOptions) -> Out
         return Outline()
 
     def copy(database: Path, folder: Path, cluster: str) -> None:
-        log.info('copies the database in "%s"', database)
+        log.info('copying the database from "%s"', database)
         found_from(
             *(database, folder / DATABASE_NAME, cluster, me.number),
             shards=options.shards,
@@ -100,7 +100,7 @@ def enter(outline: Outline, store: Store, me: NodeIdentity) -> None:
                 ClusterConfiguration(store).set(name, value)
             return
         except StoreUnavailableError as error:
-            log.warning("the cluster does not have its settings yet: %s", error.message)
+            log.warning("could not apply the initial cluster settings yet: %s", error.message)
 
 
 def _new_id(group: GroupOutline, me: NodeIdentity) -> str:

@@ -52,15 +52,15 @@ class Health:
         """From 0, of no use, to 100; and what is wrong. is_full: whether the replica waits for room on its disk."""
         ailments, asked_s = list(self._outside), self._asked_s  # Once: the answer may come at any moment.
         if asked_s is not None and time.monotonic() - asked_s > SLOW_S:
-            ailments.append((80, "the database or its disk does not answer"))
+            ailments.append((80, "the database or its disk is not responding"))
         elif (error := self._answer) is not None:
-            ailments.append((80, f"the database answers with errors: {error.message}"))
+            ailments.append((80, f"the database returns errors: {error.message}"))
         if status.failure is not None:
-            ailments.append((100, f"the log has ended: {status.failure}"))
+            ailments.append((100, f"the Raft log has stopped: {status.failure}"))
         if is_full:
             ailments.append((100, "there is no room for changes"))
         ailments += [
-            (100, f"shard {number} takes no changes: {store.failure.message}")
+            (100, f"shard {number} cannot accept writes: {store.failure.message}")
             for number, store in list(self._gateway.transactions.stores.items())
             if store.failure is not None
         ]

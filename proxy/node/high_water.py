@@ -61,7 +61,7 @@ class HighWaterMarks:
             for number, marks in told.items():
                 self.hear(int(number), marks_of(marks))
         except (Error, ValueError, TypeError, AttributeError) as error:
-            log.info("%s does not tell how far this node had come: %s", address, error)
+            log.info("could not get this node's last known log position from %s: %s", address, error)
 
     def hear(self, number: int, marks: Marks) -> None:
         """A node has come so far, it says, or others do."""
@@ -79,11 +79,13 @@ class HighWaterMarks:
             before = self._heard.get(self._links.me.number, {}).get(group, (0, 0))
         if (status.term, status.last_index) < before:
             raise OperationalError(
-                f"the directory of this node is an older copy: its log of the {group} ends at entry "
-                f"{status.last_index} of term {status.term}, and had come to entry {before[1]} of term {before[0]}",
+                f"the data directory of this node is an outdated copy: its {group} log ends at entry "
+                f"{status.last_index} of term {status.term}, but had reached entry {before[1]} of term "
+                f"{before[0]}",
                 sqlstate="XX001",
-                hint="Put back the directory that it had last. If that is lost, REMOVE NODE "
-                f"{quote_identifier(self._links.me.name)} on another node, and start this one with an empty directory.",
+                hint="Restore the most recent data directory. If it is lost, run REMOVE NODE "
+                f"{quote_identifier(self._links.me.name)} on another node and start this node with an empty "
+                "directory.",
             )
 
     def follow(self, group: str, status: Callable[[], Status]) -> None:

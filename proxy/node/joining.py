@@ -66,7 +66,7 @@ class Admission:
     def _answer(self, peer: Peer, request: bytes) -> Iterable[bytes]:
         if self._coordination is None:
             raise OperationalError(
-                "the asked node does not belong to a cluster yet", sqlstate="57P03", retryable=True
+                "the remote node is not a member of a cluster yet", sqlstate="57P03", retryable=True
             )
         cluster, members = self._links.me.cluster, self._coordination.members
         asked = json.loads(request)
@@ -75,7 +75,7 @@ class Admission:
         member = members.join(Member(peer.node.name, peer.node.id, asked["address"], asked["zone"]))
         self._coordination.change_membership(Change(ChangeKind.ADD_LEARNER, member.number), _CHANGE_S)
         addresses = {one.member.number: one.member.address for one in members.members()}
-        log.info("%s has joined as node %d", member.name, member.number)
+        log.info("%s joined as node %d", member.name, member.number)
         yield json.dumps({"cluster": cluster, "number": member.number, "addresses": addresses}).encode()
 
 
@@ -87,14 +87,14 @@ def _check_same_store(its: str, ours: str) -> None:
     if its == ours:
         return
     if not its:
-        problem = "the cluster keeps its coordination store in etcd, and this node names none"
+        problem = "the cluster uses etcd as its coordination store, but this node has no --etcd"
         hint = "Start it with the --etcd and --etcd-prefix of the other nodes."
     elif not ours:
-        problem = "the cluster keeps its coordination store itself, and not in etcd"
-        hint = "Start the node without --etcd: a cluster uses etcd from its founding on, or never."
+        problem = "the cluster uses the built-in coordination store, not etcd"
+        hint = "Start the node without --etcd. etcd can be chosen only when a cluster is created."
     else:
-        problem = "the node's keys in etcd belong to another cluster than the one it joins"
-        hint = "--join, --etcd and --etcd-prefix must name the same cluster."
+        problem = "this node's etcd keys belong to a different cluster than the one it is joining"
+        hint = "--join, --etcd and --etcd-prefix must refer to the same cluster."
     raise ProgrammingError(problem, sqlstate="22023", hint=hint)
 
 
@@ -114,11 +114,11 @@ def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str 
                 raise
             if error.message != told.get(target):
                 told[target] = error.message
-                log.info("cannot join by way of %s yet: %s", target, error.message)
+                log.info("cannot join through %s yet: %s", target, error.message)
             continue
         addresses = {int(number): str(one) for number, one in answer["addresses"].items()}
         return Joined(answer["cluster"], answer["number"], addresses)
-    raise ProgrammingError("no node is named that this one could join", sqlstate="22023")
+    raise ProgrammingError("no node to join was specified", sqlstate="22023")
 
 
 def promote(groups: Sequence[Group], number: int, check: Callable[[], None]) -> None:
@@ -133,7 +133,7 @@ def promote(groups: Sequence[Group], number: int, check: Callable[[], None]) -> 
                 group.change_membership(Change(ChangeKind.PROMOTE, number), _CHANGE_S)
                 break
             except StoreUnavailableError as error:
-                log.warning("node %d does not vote yet: %s", number, error.message)
+                log.warning("node %d is not a voting member yet: %s", number, error.message)
 
 
 def _endlessly(targets: Sequence[str]) -> Iterator[str]:

@@ -127,7 +127,7 @@ class ClusterMember:
         addresses = {me.number: self.address}
         self.directory.join(me.cluster, me.number, addresses, uses_etcd=self._etcd is not None)
         self._attend()
-        log.info("%s has founded a cluster", me.name)
+        log.info("%s created a new cluster", me.name)
 
     def _join(self) -> None:
         """Become a member of the cluster that the options name."""
@@ -138,7 +138,7 @@ class ClusterMember:
         self.directory.join(joined.cluster, joined.number, joined.addresses, uses_etcd=bool(etcd))
         self.links.adopt(self.directory.identity)
         self._follow()
-        log.info("%s has joined the cluster as node %d", self._options.name, joined.number)
+        log.info("%s joined the cluster as node %d", self._options.name, joined.number)
 
     def _come_back(self) -> None:
         """Go on where the node was when it ended."""
@@ -161,9 +161,10 @@ class ClusterMember:
         except Error as error:
             if error.sqlstate == ITSELF:
                 raise OperationalError(
-                    f'node "{self.links.me.name}" runs at {place}, with another copy of "{self.directory.path}"',
+                    f'node "{self.links.me.name}" is already running at {place} with another copy of "'
+                    f'{self.directory.path}"',
                     sqlstate="55006",
-                    hint="Give a new node a name and an empty directory of its own; to move a node, stop it first.",
+                    hint="A new node needs its own name and an empty directory. To move a node, stop it first.",
                 ) from None
 
     def _follow(self) -> None:
@@ -220,13 +221,13 @@ class ClusterMember:
         """Raise ProgrammingError (22023) if the node's cluster has its coordination store elsewhere than is said."""
         if self.directory.is_member and self.directory.uses_etcd != (self._options.etcd is not None):
             raise ProgrammingError(
-                "the cluster of this node keeps its coordination store in etcd, and none is named"
+                "this node's cluster uses etcd as its coordination store, but --etcd is not set"
                 if self.directory.uses_etcd
-                else "the cluster of this node keeps its coordination store itself, and not in etcd",
+                else "this node's cluster uses the built-in coordination store, not etcd",
                 sqlstate="22023",
-                hint="Start it with the --etcd with which the cluster was founded."
+                hint="Start the node with the --etcd value with which the cluster was created."
                 if self.directory.uses_etcd
-                else "Start it without --etcd: a cluster uses etcd from its founding on, or never.",
+                else "Start the node without --etcd. etcd can be chosen only when a cluster is created.",
             )
 
     def _listen(self) -> str:

@@ -60,9 +60,9 @@ class Office:
         target = self._successor() if to is None else to
         if target is None or target not in driver.status().membership.voters:
             raise OperationalError(
-                "no other node can be the primary now",
+                "no other node can become the primary now",
                 sqlstate="55000",
-                hint="It must be there and have caught up; SHOW REPLICAS tells.",
+                hint="The new primary must be reachable and caught up. Check SHOW REPLICAS.",
             )
         ends_at = time.monotonic() + timeout_s
         # Else a person has paused it, who also resumes it.
@@ -100,7 +100,7 @@ class Office:
         try:
             self.hand_over(None, self._state.settings.absence_timeout_s)
         except OperationalError as error:
-            log.warning("this node should not be the primary, and is: %s", error.message)
+            log.warning("this node should step down as primary but could not: %s", error.message)
 
     def _make_way(self, own: Report, status: Status) -> None:
         """Elected for having most of the log, this node has much of it still to replay: another one is ready sooner."""

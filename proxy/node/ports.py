@@ -39,7 +39,7 @@ def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ())
                 one.close()
             else:
                 found.append(port)
-    raise OperationalError(f"there are no {count} free ports on {host}", sqlstate="58030")
+    raise OperationalError(f"could not find {count} free ports on {host}", sqlstate="58030")
 
 
 def is_free(port: int, host: str) -> bool:

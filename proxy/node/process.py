@@ -77,14 +77,14 @@ def run_node(options: NodeOptions, announce: Announce) -> None:
             _run(options, note)
             return
         except BaseBackupNeededError as error:
-            log.warning("takes the database of another node: %s", error.message)
+            log.warning("replacing the local database with a copy from another node: %s", error.message)
             set_files_aside(options.member.data)
         except OperationalError as error:
             has_served = has_served or any(addresses.values())
             if error.sqlstate != _DISK_FULL or not has_served:
                 raise
             # DuckDB had no room for a checkpoint, and has to be started again. What was committed is in the log.
-            log.warning("starts again after %g s: %s", _ROOM_S, error.message)
+            log.warning("restarting in %g s: %s", _ROOM_S, error.message)
             time.sleep(_ROOM_S)
         if any(addresses.values()):
             postgres, lines, quack = (tuple(addresses[name]) for name in ("postgres", "lines", "quack"))

@@ -35,7 +35,7 @@ class Repeating:
             try:
                 self._work()
             except Exception:  # What it does matters more than one time that it could not be done.
-                log.exception("%s failed, and is tried again", self._what)
+                log.exception("%s failed and will be retried", self._what)
 
 
 def until(holds: Callable[[], object], timeout_s: float) -> bool:

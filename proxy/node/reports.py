@@ -128,7 +128,7 @@ class Reports:
             marks = marks_of(told.get("marks", {}))
             report = Report(**{**known, "ailments": tuple(told["ailments"]), "marks": marks})
         except (ValueError, TypeError, KeyError, AttributeError) as error:
-            log.warning("node %d has sent no report: %s", sender, error)
+            log.warning("invalid status report from node %d: %s", sender, error)
             return
         self._note(sender, report, ahead_s)
 

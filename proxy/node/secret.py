@@ -26,15 +26,15 @@ def read_secret(directory: Path, file: Path | None, *, makes: bool) -> bytes:
     if not path.exists():
         if not makes or file is not None:
             raise OperationalError(
-                f'there is no secret of the cluster at "{path}"',
+                f'cluster secret file "{path}" does not exist',
                 sqlstate="28000",
-                hint="Copy it from a node of the cluster, and name it by --secret-file.",
+                hint="Copy it from a node of the cluster and specify it with --secret-file.",
             )
         try:
             make_secret(path)
         except OSError as error:
-            raise file_error(error, f'cannot make the secret of the cluster "{path}"') from None
-    return read_own_file(path, "the secret of the cluster")
+            raise file_error(error, f'cannot create the cluster secret file "{path}"') from None
+    return read_own_file(path, "the cluster secret file")
 
 
 def read_own_file(path: Path, what: str) -> bytes:
@@ -45,7 +45,7 @@ def read_own_file(path: Path, what: str) -> bytes:
         raise file_error(error, f'cannot read {what} "{path}"') from None
     if mode & 0o077:
         raise OperationalError(
-            f'{what} "{path}" may be read by others', sqlstate="28000", hint=f"chmod 600 {path}"
+            f'{what} "{path}" is accessible to other users', sqlstate="28000", hint=f"chmod 600 {path}"
         )
     return content
 

@@ -140,7 +140,7 @@ class NodeSessions:
                 raise TimeoutError from None
         except TimeoutError:
             raise OperationalError(
-                f"no session for {peer.node}: the server does not run", sqlstate="57P03"
+                f"cannot open a session for {peer.node}: the server is not running", sqlstate="57P03"
             ) from None
 
 
@@ -173,10 +173,10 @@ class NodeSession(RemoteSession):
             if not (self.whose and self.closed):
                 raise
             # Another thread has given it up since it was last used. Nothing was sent.
-            raise refusal(f"{self.whose} cannot be used now: its primary was lost") from None
+            raise refusal(f"{self.whose} is unavailable: its primary is unreachable") from None
         except OperationalError as error:
             if self.whose and error.sqlstate == "57P03":
-                error.message = f"{self.whose} cannot be used now: {error.message}"
+                error.message = f"{self.whose} is unavailable: {error.message}"
             raise
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:

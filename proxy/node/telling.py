@@ -66,7 +66,7 @@ class Telling:
 
     def _ask(self, other: Member, service: str, request: str, timeout_s: float) -> bytes | Error:
         if not self._duties.detector.answers(other.number):
-            return OperationalError(f'node "{other.name}" is not heard from', sqlstate="08001")
+            return OperationalError(f'node "{other.name}" is unreachable', sqlstate="08001")
         try:
             return b"".join(self._links.ask(other.number, service, request.encode(), timeout_s))
         except Error as error:
@@ -86,7 +86,7 @@ class Telling:
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
         name = request.decode()
         if name not in OF_A_NODE:
-            raise ProgrammingError(f'this node has no table "{name}" of its own', sqlstate="42P01")
+            raise ProgrammingError(f'this node has no local table "{name}"', sqlstate="42P01")
         parts: list[bytes] = []
         write_value(parts, list(OF_THIS_NODE[name].contents(self._gateway)))
         return [b"".join(parts)]

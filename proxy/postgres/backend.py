@@ -99,7 +99,7 @@ class Backend:
             self._failed(message, error)
         except Exception as error:
             if not isinstance(error, RecursionError):
-                log.exception("while handling %s", type(message).__name__)
+                log.exception("unexpected error while handling %s", type(message).__name__)
             self._failed(message, as_error(error))
 
     def lookup(self, series: list[messages.Message]) -> LookupSeries | None:
@@ -187,7 +187,7 @@ class Backend:
             raise ProgrammingError(
                 "cannot insert multiple commands into a prepared statement",
                 sqlstate="42601",
-                hint="Send each statement in a Parse of its own, or all in one simple Query.",
+                hint="Send each statement in a separate Parse message, or all of them in one simple Query.",
             )
         self._statements[message.name] = self._preparer.prepare(
             statements[0].text if statements else "", message.types
@@ -319,7 +319,7 @@ class Backend:
 
     def _function_call(self, _: messages.FunctionCall) -> None:
         raise NotSupportedError(
-            "the function call message is not supported", hint="Send SELECT function(…) in its place."
+            "the function call message is not supported", hint="Use SELECT function(…) instead."
         )
 
     def _malformed(self, message: messages.Malformed) -> None:
@@ -497,7 +497,7 @@ class Backend:
             if self._state.in_transaction:
                 self._state.session.execute("ROLLBACK")
         except Error:
-            log.exception("while rolling back")
+            log.exception("unexpected error while rolling back")
 
     def _complete(self, told: str) -> None:
         """The end of a statement. told: its tag."""

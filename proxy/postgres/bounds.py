@@ -85,15 +85,15 @@ class Bound:
             return DataError(
                 f"value too long for type {_NAMES[self.kind]}({self.length})",
                 sqlstate="22001",
-                detail=f'It was meant for column "{self.column}".',
+                detail=f'The value is for column "{self.column}".',
             )
         shown = value if len(value) <= _SHOWN else f"{value[:_SHOWN]}..."
         return DataError(
-            f'value {shown} is out of range for column "{self.column}": a numeric without a precision has'
-            f" {DIGITS - DECIMALS} digits before the point and {DECIMALS} behind it",
+            f'value {shown} is out of range for column "{self.column}": a numeric without a precision has '
+            f"{DIGITS - DECIMALS} digits before the decimal point and {DECIMALS} after it",
             sqlstate="22003",
-            hint=f"SET round_numeric = on rounds such values to {DECIMALS} decimals. Or declare the column with digits"
-            " and decimals, such as numeric(38, 20).",
+            hint=f"Use SET round_numeric = on to round such values to {DECIMALS} decimal places, or declare the "
+            "column with a precision and scale, such as numeric(38, 20).",
         )
 
     def _failing(self, text: str, kind: str) -> str:

@@ -318,7 +318,7 @@ class PostgresConnection(Connection[messages.Message]):
     def _check_encryption(self) -> None:
         if self.server.requires_tls and not self.is_private:
             raise OperationalError(
-                "this server takes encrypted connections only",
+                "this server accepts only encrypted connections",
                 sqlstate="28000",
                 hint="Connect with sslmode=require.",
             )
@@ -328,7 +328,7 @@ class PostgresConnection(Connection[messages.Message]):
         access = self.server.database.gateway.access
         must_prove = access.has_users
         if not self._user:
-            raise ProgrammingError("no user is named in the startup packet", sqlstate="28000")
+            raise ProgrammingError("no user name specified in startup packet", sqlstate="28000")
         try:
             if must_prove:
                 self.server.log_ins.check_rate(self._user, self.address)
@@ -377,7 +377,7 @@ def _password(message: messages.Message) -> bytes:
     if isinstance(message, messages.Malformed):
         raise message.error
     if not isinstance(message, messages.PasswordMessage):
-        raise OperationalError("a message of the log-in was expected", sqlstate="08P01")
+        raise OperationalError("expected an authentication message", sqlstate="08P01")
     return message.data
 
 

@@ -46,7 +46,7 @@ class LookupSeries:
     def answer(self, rows: list[tuple[Any, ...]]) -> bytes:
         """All that the client is sent. Raises errors.Error."""
         if self.session.context.gateway.catalogs.uncommitted_version > self.lookup.catalog_version:
-            raise SerializationError("a transaction has changed definitions while the row was looked up")
+            raise SerializationError("a concurrent transaction changed the schema during the row lookup")
         data = self.encoder.rows(rows)
         done = writer.command_complete(f"SELECT {len(rows)}")
         return b"".join((self.before, data, done, writer.ready_for_query(b"I")))

@@ -144,7 +144,7 @@ class Reader:
             return 0
         length, code = _startup_header(data, 0)
         if not 8 <= length <= MAX_STARTUP_BYTES:
-            raise _violation("this is no beginning of PostgreSQL's protocol")
+            raise _violation("invalid length of startup packet")
         if length > len(data):
             self._needed = length
             return 0
@@ -152,7 +152,7 @@ class Reader:
         if code in _ENCRYPTION_REQUESTS:
             # Whoever sends more before the answer may be another than who is going to encrypt.
             if body or len(data) > length or code in self._requested:
-                raise _violation("nothing may come between a request for encryption and the answer")
+                raise _violation("received unencrypted data after an encryption request")
             self._requested.add(code)
             messages.append(_ENCRYPTION_REQUESTS[code])
         elif code == _CANCEL_CODE:
@@ -171,9 +171,9 @@ def sasl_initial_response(data: bytes) -> tuple[str, bytes]:
         (length,) = _signed_32(data, end + 1)
         mechanism = data[:end].decode("ascii")
     except (ValueError, struct.error):
-        raise _violation("the first message of SASL has no mechanism") from None
+        raise _violation("SASL initial response has no mechanism") from None
     if length not in (-1, len(data) - end - 5):
-        raise _violation("the first message of SASL is not as long as it says")
+        raise _violation("invalid length of SASL initial response")
     return mechanism, data[end + 5 :]
 
 
@@ -186,7 +186,7 @@ def _startup(version: int, body: bytes) -> StartupMessage:
     parts = body.split(b"\0")
     names, values = parts[:-2:2], parts[1:-2:2]
     if parts[-2:] != [b"", b""] or len(names) != len(values) or not all(names):
-        raise _violation("the start-up message is not a list of names and values")
+        raise _violation("invalid startup packet layout: expected a list of names and values")
     try:
         parameters = {name.decode(): value.decode() for name, value in zip(names, values, strict=True)}
     except UnicodeDecodeError:
@@ -196,7 +196,7 @@ def _startup(version: int, body: bytes) -> StartupMessage:
 
 def _cancel_request(body: bytes) -> CancelRequest:
     if not 4 < len(body) <= 4 + MAX_CANCEL_KEY_BYTES:
-        raise _violation("the request to cancel has no key")
+        raise _violation("cancel request has no key")
     return CancelRequest(_signed_32(body, 0)[0], body[4:])
 
 
@@ -232,7 +232,7 @@ def _bind(body: bytes) -> Bind:
     (value_count,) = _unsigned_16(body, at)
     at += 2
     if count > 1 and count != value_count:
-        raise _violation(f"there are {value_count} values, but formats for {count}")
+        raise _violation(f"message has {value_count} values but {count} formats")
     values: list[bytes | None] = []
     for _ in range(value_count):
         (length,) = _signed_32(body, at)
@@ -243,7 +243,7 @@ def _bind(body: bytes) -> Bind:
             at = following
         elif length:
             if length != -1:
-                raise _violation(f"a value cannot be {length} bytes long")
+                raise _violation(f"invalid value length {length}")
             values.append(None)
         else:
             values.append(b"")
@@ -291,7 +291,7 @@ def _named(body: bytes) -> tuple[Kind, str]:
     kind = body[:1]
     if kind != b"S" and kind != b"P":
         raise _violation(
-            f"a message is about a statement (S) or a portal (P), not {kind.decode('latin-1')!r}"
+            f"invalid message subtype {kind.decode('latin-1')!r}: expected S (statement) or P (portal)"
         )
     return ("S" if kind == b"S" else "P"), _text(body[1:])
 
@@ -343,8 +343,8 @@ _PARSERS: dict[int, Callable[[bytes], Message]] = {
 def _bad_frame(kind: int, length: int) -> OperationalError:
     shown = repr(chr(kind))
     if kind not in _PARSERS and kind not in _EMPTY:
-        return _violation(f"there is no message of type {shown}")
-    return _violation(f"a message of type {shown} cannot be {length} bytes long")
+        return _violation(f"invalid frontend message type {shown}")
+    return _violation(f"invalid length {length} for message type {shown}")
 
 
 def _explained(error: ValueError | struct.error | Error, kind: int) -> Error:
@@ -353,7 +353,7 @@ def _explained(error: ValueError | struct.error | Error, kind: int) -> Error:
         return error
     if isinstance(error, UnicodeDecodeError):
         return _not_utf8()
-    return _violation(f"a message of type {chr(kind)!r} ends too soon")
+    return _violation(f"message of type {chr(kind)!r} is truncated")
 
 
 def _violation(message: str) -> OperationalError:
@@ -361,8 +361,8 @@ def _violation(message: str) -> OperationalError:
 
 
 def _surplus() -> OperationalError:
-    return _violation("a message goes on behind its end")
+    return _violation("unexpected data at the end of a message")
 
 
 def _not_utf8() -> DataError:
-    return DataError("a text is not UTF-8", sqlstate="22021", hint="Clients of duckraft send UTF-8.")
+    return DataError("string is not valid UTF-8", sqlstate="22021", hint="Set the client encoding to UTF-8.")

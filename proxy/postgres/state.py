@@ -192,7 +192,7 @@ class ClientState:
             # To the client it is the same one: its cursors and settings stay.
             self._transaction = self.transaction
             self.uses_tables = False
-        told = "this change of definitions is committed, with those before it: ROLLBACK does not undo them"
+        told = "this DDL statement and the preceding ones were committed: ROLLBACK will not undo them"
         self.tell(Notice(told, sqlstate="01000", severity="WARNING"))
 
     def _is_refused(self, transaction: Transaction, sql: str) -> bool:

@@ -45,14 +45,14 @@ _NEWEST_MINOR = 2
 class State(Enum):
     """What the server waits for. The text of each is for error messages: "while the server …"."""
 
-    START = "waits for a session to begin"
-    AUTHENTICATING = "waits for the client to log in"
-    READY = "waits for a statement"
-    EXTENDED = "waits for more messages or Sync"
-    SKIPPING = "waits for Sync after an error"
-    COPY_IN = "waits for the data of COPY"
-    EXTENDED_COPY_IN = "waits for the data of COPY before Sync"
-    CLOSED = "has ended the connection"
+    START = "is waiting for a startup packet"
+    AUTHENTICATING = "is waiting for authentication"
+    READY = "is waiting for a statement"
+    EXTENDED = "is waiting for more messages or Sync"
+    SKIPPING = "is waiting for Sync after an error"
+    COPY_IN = "is waiting for COPY data"
+    EXTENDED_COPY_IN = "is waiting for COPY data before Sync"
+    CLOSED = "has closed the connection"
 
 
 class Event(Enum):
@@ -157,9 +157,9 @@ class Conversation:
             return False
         self.state = State.CLOSED
         raise OperationalError(
-            f"{kind.__name__} may not come while the server {state.value}",
+            f"unexpected {kind.__name__} message while the server {state.value}",
             sqlstate="08P01",
-            hint="The client does not keep to PostgreSQL's protocol.",
+            hint="The client violated the PostgreSQL protocol.",
         )
 
     def negotiate(self, message: StartupMessage) -> bytes:

@@ -91,7 +91,7 @@ def row_description(fields: Sequence[Field]) -> bytes:
     """The columns of the rows that follow. Raises ProgrammingError if there are more than the protocol can count."""
     if len(fields) > MAX_COLUMNS:
         raise ProgrammingError(
-            f"{len(fields)} columns are more than PostgreSQL's protocol can carry ({MAX_COLUMNS})",
+            f"{len(fields)} columns exceed the PostgreSQL protocol limit of {MAX_COLUMNS}",
             sqlstate="54011",
         )
     parts = [struct.pack("!H", len(fields))]
@@ -237,9 +237,9 @@ def _report(
 def _message(kind: bytes, body: bytes) -> bytes:
     if len(body) > _MAX_MESSAGE_BYTES:
         raise OperationalError(
-            f"{len(body)} bytes are too long for one message",
+            f"message of {len(body)} bytes is too long",
             sqlstate="54000",
-            hint="Clients take 1 GB at most. Ask for less of the value, or for fewer columns.",
+            hint="The limit is 1 GB. Select fewer or smaller values.",
         )
     return kind + _length(len(body) + 4) + body
 

@@ -33,7 +33,7 @@ T = TypeVar("T")
 
 PROTOCOL = "quack"
 
-_AGAIN = "DETACH, and ATTACH again."
+_AGAIN = "Run DETACH, then ATTACH again."
 
 # Version 1 has no lease: nothing tells a user who thinks from a process that was killed.
 _IDLE_IN_TRANSACTION = "10min"
@@ -273,5 +273,5 @@ def invalid_id() -> OperationalError:
     return OperationalError(
         "Invalid connection id",
         sqlstate="08003",
-        hint=f"The session has ended, or is one of another node. {_AGAIN}",
+        hint=f"The session has ended or belongs to another node. {_AGAIN}",
     )

@@ -77,7 +77,9 @@ class Batches:
         if index > self.count:
             return []
         if index not in self._kept:
-            raise OperationalError(f"there is no batch {index}, or it was acknowledged", sqlstate="08P01")
+            raise OperationalError(
+                f"batch {index} does not exist or was already acknowledged", sqlstate="08P01"
+            )
         self._given.add(index)
         return self._kept[index]
 

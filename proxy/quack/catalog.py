@@ -57,7 +57,8 @@ class ClientCatalog:
             return None  # Its user has written that, and means what the session's path says.
         if len(found) > 1:
             raise NotSupportedError(
-                f'several schemas have a table "{name[-1]}", and DuckDB 1.5 does not say which it means',
+                f'table name "{name[-1]}" is ambiguous: it exists in several schemas, and DuckDB 1.5 does '
+                "not send the schema",
                 hint="CALL quack_clear_cache() first.",
             )
         return found[0] if len(found) == 1 else None
@@ -140,9 +141,9 @@ class ClientCatalog:
 def changed(table: ToldTable) -> OperationalError:
     """That a client has to ask for the catalog again."""
     return OperationalError(
-        f"table {table.full_name} has changed since this DuckDB has learned its columns",
+        f"table {table.full_name} has changed since the client cached its columns",
         sqlstate="55000",
-        hint="CALL quack_clear_cache(), and try again.",
+        hint="Run CALL quack_clear_cache() and retry.",
     )
 
 

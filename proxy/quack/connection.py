@@ -292,20 +292,20 @@ class QuackConnection(asyncio.Protocol):
 
     async def _read_whole(self, body: bytearray, most: int) -> None:
         if not await self._read(body, most):
-            raise OperationalError(f"the message is longer than {most} bytes", sqlstate="54000")
+            raise OperationalError(f"message exceeds the limit of {most} bytes", sqlstate="54000")
 
     def _check_private(self) -> None:
         """Raise OperationalError if this socket must not carry a token, or the id of a session."""
         if self._is_encrypted or not self._address:
             return
-        hint = "ATTACH with DISABLE_SSL false, to a server that has --tls-certificate."
+        hint = "Use ATTACH with DISABLE_SSL false. The server must be started with --tls-certificate."
         if self._server.requires_tls:
             raise OperationalError(
-                "this server takes encrypted connections only", sqlstate="28000", hint=hint
+                "this server accepts only encrypted connections", sqlstate="28000", hint=hint
             )
         if self._server.database.gateway.access.has_users and not is_loopback(
             self._address.rpartition(":")[0]
         ):
             raise OperationalError(
-                "a password is not taken over a connection that is not encrypted", sqlstate="28000", hint=hint
+                "cannot accept a password over an unencrypted connection", sqlstate="28000", hint=hint
             )

@@ -123,7 +123,7 @@ class Conversation:
         calls = find_calls(request.sql) if self.version > 1 else []
         is_fetched = self.version == 1 or request.query_uuid != 0
         if calls and not is_fetched:
-            raise OperationalError("a statement that reads a stream needs a query_uuid", sqlstate="08P01")
+            raise OperationalError("a statement that reads a stream requires a query_uuid", sqlstate="08P01")
         key = request.query_uuid or secrets.randbits(_UUID_BITS)
         uuid = key if is_fetched else 0
         query = self._open(key)
@@ -192,7 +192,7 @@ class Conversation:
             attachment = self.attachment
             outcome = "00000" if failure is None else getattr(failure, "sqlstate", "XX000")
             name = attachment.session_name or ""
-            log.warning("the client of session %s has not heard the end of its COMMIT: %s", name, outcome)
+            log.warning("client of session %s did not receive the result of its COMMIT: %s", name, outcome)
             record = attachment.server.database.gateway.access.record
             attachment.server.workers.start(
                 lambda: record(attachment.client(), "statement", "COMMIT", outcome, session=name)
@@ -242,7 +242,7 @@ class Conversation:
                     stream.close()
             if list(rows.types) != types:
                 raise InternalError(
-                    "the statement has run, but its answer has other columns than were announced",
+                    "the statement was executed, but its result columns differ from those announced",
                     outcome_known=False,
                 )
             return rows, rows.batch()
@@ -257,7 +257,7 @@ class Conversation:
             (one for one in reversed(self._queries.values()) if request.stream_id in one.streams), None
         )
         if query is None:
-            raise OperationalError("no statement reads a stream of this id", sqlstate="08P01")
+            raise OperationalError("no statement is reading a stream with this id", sqlstate="08P01")
         stream = query.streams[request.stream_id]
 
         def take() -> None:

@@ -38,7 +38,7 @@ _OTHER_KIND = "Invalid Input"
 def error_response(error: Exception) -> ErrorResponse:
     """What tells a client of an error. One that is not ours is a bug, and is logged."""
     if not isinstance(error, (Error, RecursionError)):
-        log.error("while answering a request", exc_info=error)
+        log.error("unexpected error while handling a request", exc_info=error)
     error = as_error(error)
     state = error.sqlstate
     lines = [error.message]
@@ -52,7 +52,7 @@ def error_response(error: Exception) -> ErrorResponse:
 def _outlook(error: Error) -> str:
     if not error.outcome_known:
         return " (it may have taken effect)"
-    return " (it may succeed if it is tried again)" if error.retryable else ""
+    return " (it may succeed if retried)" if error.retryable else ""
 
 
 def interrupted() -> QueryCanceledError:
@@ -65,5 +65,5 @@ def result_closed() -> ProgrammingError:
     return ProgrammingError(
         "Result has been closed",
         sqlstate="24000",
-        hint="Later statements of this attachment have taken its place. ATTACH once for each thread.",
+        hint="A later statement on this attachment replaced it. Use a separate ATTACH for each thread.",
     )

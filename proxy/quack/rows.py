@@ -61,9 +61,9 @@ class Rows:
             found = self._take(_MOST_BYTES_AT_ONCE)
             if self._has_more():
                 raise OperationalError(
-                    f"the result is larger than {_MOST_BYTES_AT_ONCE >> 20} MB, and was asked for in one piece",
+                    f"result exceeds the limit of {_MOST_BYTES_AT_ONCE >> 20} MB for a single response",
                     sqlstate="54000",
-                    hint="Give the request a query_uuid, and fetch the rows.",
+                    hint="Set a query_uuid in the request and fetch the rows in batches.",
                 )
             return found
         found = self._take(BATCH_BYTES, rows)

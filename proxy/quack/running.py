@@ -191,8 +191,9 @@ class Runner:
         name = object_name(sql, found["kind"])
         if len(name) == 1 and self._session.context.search_path is not None:
             raise NotSupportedError(
-                f'DuckDB leaves out the schema of "{name[0]}" if it is main, and this session has a search path',
-                hint="RESET search_path, or name the schema: FROM x.query('… main.name').",
+                f'name "{name[0]}" is ambiguous: DuckDB omits the schema main, and this session has a search '
+                "path",
+                hint="Run RESET search_path, or specify the schema: FROM x.query('… main.name').",
             )
         key = ("main", *name)[-2].lower(), name[-1].lower()
         if found["kind"] != "TABLE" or not (sql.startswith("DROP") or sql.endswith(");")):
@@ -209,7 +210,7 @@ class Runner:
         self._session.take_notices()  # Quack has no place for them.
         if result.tag == "ROLLBACK" and significant(sql)[0].upper in ("COMMIT", "END"):
             raise OperationalError(
-                "the transaction was rolled back, since one of its statements had failed", sqlstate="25P02"
+                "the transaction was rolled back because one of its statements failed", sqlstate="25P02"
             )
         return result
 
@@ -245,8 +246,8 @@ class Runner:
         given = table.given(rows, null_counts)
         if not given:
             raise NotSupportedError(
-                f"the rows for {table.full_name} have no values at all",
-                hint="Send the statement as it is: FROM x.query('INSERT …').",
+                f"the rows for {table.full_name} contain no values",
+                hint="Send the statement directly: FROM x.query('INSERT …').",
             )
         return given
 

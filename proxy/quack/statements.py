@@ -184,7 +184,7 @@ def _option(words: Words) -> str:
     if name == "reference" and value.lower() in ("true", "false"):
         return "REFERENCE" if value.lower() == "true" else ""
     raise ProgrammingError(
-        f"{name} = {value} is no option of a table", sqlstate="22023", position=position, hint=_USAGE
+        f"invalid table option {name} = {value}", sqlstate="22023", position=position, hint=_USAGE
     )
 
 

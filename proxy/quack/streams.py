@@ -29,7 +29,7 @@ from .wire import LogicalType, ReadChunk
 _FUNCTION = "SCAN_DATA_FROM_QUACK_CLIENT"
 _IN_MEMORY_BYTES = 8 << 20
 _MOST_CALLS = 8
-_FAILED = "cannot keep the rows that were sent"
+_FAILED = "cannot store the uploaded rows"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,14 +57,14 @@ def find_calls(sql: str) -> list[Call]:
         typed_to = matching_parenthesis(lexemes, at + 7) if is_typed else None
         if closing is None or typed_to is None or (stream_id := lexemes[at + 2].string) is None:
             raise ProgrammingError(
-                f"{_FUNCTION.lower()} takes the id of a stream and NULL::STRUCT(its columns)",
+                f"{_FUNCTION.lower()} expects a stream id and NULL::STRUCT(its columns)",
                 sqlstate="42601",
                 position=lexeme.start + 1,
             )
         row = wire.logical_type("STRUCT" + sql[lexemes[at + 7].start : lexemes[typed_to].end])
         calls.append(Call(stream_id, row, lexeme.start, lexemes[closing].end))
         if len(calls) > _MOST_CALLS:
-            raise OperationalError(f"a statement reads up to {_MOST_CALLS} streams", sqlstate="54000")
+            raise OperationalError(f"a statement can read at most {_MOST_CALLS} streams", sqlstate="54000")
     return calls
 
 
@@ -97,7 +97,7 @@ class Stream:
             if self._file.closed:
                 raise result_closed()
             if chunk.types != self.types:
-                raise _violation(f"batch {index} has other columns than its statement has declared")
+                raise _violation(f"columns of batch {index} differ from those declared by its statement")
             pieces.append(chunk.data)
             count, nulls = count + chunk.rows, _added(nulls, nulls_in(chunk))
         with self._lock:
@@ -106,7 +106,7 @@ class Stream:
             if self._file.closed:
                 raise result_closed()
             if index < 1 or self.has_ended:
-                raise _violation(f"batch {index} is none of its stream")
+                raise _violation(f"batch {index} does not belong to the stream")
             try:
                 self._places[index] = (self._file.seek(0, 2), self._file.write(b"".join(pieces)), len(pieces))
             except OSError as error:
@@ -117,7 +117,7 @@ class Stream:
         """The client has sent so many batches. Raises OperationalError if others have come."""
         with self._lock:
             if len(self._places) != total or max(self._places, default=0) != total:
-                raise _violation(f"of the {total} batches of a stream not just these have come")
+                raise _violation(f"received batches do not match the {total} batches declared for the stream")
             self._total = total
 
     def reader(self) -> pa.RecordBatchReader:

@@ -117,12 +117,15 @@ class ToldTable:
         where = f'column "{column.name}" of {self.full_name}'
         if column.is_generated and nulls < rows:
             raise ProgrammingError(
-                f"{where} is generated, and takes no values", sqlstate="428C9", hint="Name the other columns."
+                f"cannot insert into {where} because it is generated",
+                sqlstate="428C9",
+                hint="List only the other columns.",
             )
         if column.is_nullable and not column.is_generated and nulls:
             raise NotSupportedError(
-                f"{where} has a computed default, and a DuckDB sends NULL both for that and for NULL",
-                hint="Give it values, or make it NOT NULL, or send the statement as it is: FROM x.query('INSERT …').",
+                f"{where} has a computed default, and the DuckDB client sends NULL for both DEFAULT and NULL",
+                hint="Provide values for the column, make it NOT NULL, or send the statement directly: FROM "
+                "x.query('INSERT …').",
             )
         return nulls == rows and (column.is_generated or not column.is_nullable)
 

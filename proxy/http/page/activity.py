@@ -33,7 +33,7 @@ def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
     ]
     busy.sort(key=lambda one: one[1].statement_at or one[1].opened_at)
     if not busy:
-        return element("p", "Nothing runs.", class_="none")
+        return element("p", "No running statements.", class_="none")
     waits = {
         (node, one.session): one
         for node, all_ in snapshot.transactions.items()
@@ -66,7 +66,7 @@ def _session(
     snapshot: Snapshot, node: str, one: SessionInfo, wait: TransactionInfo | None, *, may_operate: bool
 ) -> Html:
     who = " from ".join(part for part in (one.user_name or one.application, one.address) if part)
-    state = one.state if wait is None else f"waits for {wait.waits_for}"
+    state = one.state if wait is None else f"waiting for {wait.waits_for}"
     is_odd = wait is not None or one.state.endswith("in transaction")
     is_here = node == snapshot.node
     ran_s = 0.0 if one.statement_at is None else since(one.statement_at, snapshot.taken_at)
@@ -114,7 +114,7 @@ def locks(snapshot: Snapshot) -> Html:
         for tree in _trees(node, found, snapshot.taken_at)
     ]
     if not trees:
-        return element("p", "Nobody waits for a lock.", class_="none")
+        return element("p", "No lock waits.", class_="none")
     return element("ul", *trees, class_="tree")
 
 
@@ -138,10 +138,10 @@ def _trees(node: str, found: Sequence[TransactionInfo], now: float) -> list[Html
 
 def _owner(name: str, node: str, known: TransactionInfo | None, now: float) -> Html:
     if known is None:
-        return element("p", element("b", named(name, node)), " keeps others waiting")
+        return element("p", element("b", named(name, node)), " is blocking others")
     for_ = duration(since(known.begun_at, now))
-    what = f" waits for {known.waits_for}" if known.waits_for else f" is {known.state}, keeps others waiting"
+    what = f" is waiting for {known.waits_for}" if known.waits_for else f" is {known.state}, blocking others"
     about = element(
-        "p", element("b", named(known.session, node)), what, element("small", f" begun {for_} ago")
+        "p", element("b", named(known.session, node)), what, element("small", f" started {for_} ago")
     )
     return join((about, element("pre", known.statement)))

@@ -35,7 +35,7 @@ def charts(snapshot: Snapshot) -> Html:
     """Statements, how long they take, how many run."""
     points = snapshot.points
     if not points:
-        return element("p", f"The first figures come within {2 * STEP_S:g} s.", class_="none")
+        return element("p", f"The first data points will appear within {2 * STEP_S:g} s.", class_="none")
     return join(
         (
             _chart(
@@ -46,14 +46,16 @@ def charts(snapshot: Snapshot) -> Html:
                 Line("failed", "bad", [point.errors_per_s for point in points]),
             ),
             _chart(
-                "Time they take",
+                "Latency",
                 "ms",
                 points,
-                Line("95 %", "first", [_ms(point.p95_s) for point in points]),
+                Line("p95", "first", [_ms(point.p95_s) for point in points]),
                 Line("median", "second", [_ms(point.median_s) for point in points]),
                 is_logarithmic=True,
             ),
-            _chart("Running at a time", "", points, Line("", "first", [point.running for point in points])),
+            _chart(
+                "Concurrent statements", "", points, Line("", "first", [point.running for point in points])
+            ),
         )
     )
 

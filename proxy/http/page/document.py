@@ -34,12 +34,15 @@ def document(parts: Mapping[str, Html]) -> str:
     )
     main = element(
         "main",
-        part("findings", "section", aria_label="What is wrong"),
+        part("findings", "section", aria_label="Problems"),
         _section("Nodes", part("nodes")),
-        _section("What this node does", part("charts")),
-        _beside(_section("Running", part("running")), _section("Who waits for whom", part("locks"))),
-        _beside(_section("Slow statements", part("slow")), _section("What takes most time", part("costly"))),
-        _beside(_section("What has happened", part("events")), _section("Alerts", part("alerts"))),
+        _section("Activity on this node", part("charts")),
+        _beside(_section("Running", part("running")), _section("Lock waits", part("locks"))),
+        _beside(
+            _section("Slow statements", part("slow")),
+            _section("Top statements by total time", part("costly")),
+        ),
+        _beside(_section("Events", part("events")), _section("Alerts", part("alerts"))),
         _section("Tables", part("tables")),
         _section("Configuration", part("configuration")),
     )

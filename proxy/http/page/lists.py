@@ -32,7 +32,7 @@ def events(snapshot: Snapshot) -> Html:
     ]
     found.sort(reverse=True)
     if not found:
-        return element("p", "Nothing has happened.", class_="none")
+        return element("p", "No events.", class_="none")
     rows = [(moment(at), element("b", kind), text) for at, kind, text in found[:_EVENTS]]
     return table((), rows, "events")
 
@@ -42,7 +42,7 @@ def alerts(snapshot: Snapshot) -> Html:
     order = ("firing", "failing", "pending")
     quiet = [rule for rule in snapshot.alerts if rule["state"] not in order]
     loud = [rule for state in order for rule in snapshot.alerts if rule["state"] == state]
-    title = f"{count(len(quiet), 'rule')} with nothing to tell"
+    title = count(len(quiet), "inactive rule")
     return join(
         (
             table((), list(map(_alert, loud)), "alerts") if loud else None,
@@ -54,7 +54,7 @@ def alerts(snapshot: Snapshot) -> Html:
 
 
 def _alert(rule: Record) -> tuple[Child, ...]:
-    state = "silenced" if rule["silenced_until"] else rule["state"] or "not looked at yet"
+    state = "silenced" if rule["silenced_until"] else rule["state"] or "not evaluated yet"
     since = ("since ", moment(rule["since"])) if rule["since"] and state != "ok" else ()
     return (
         element("b", state, class_=f"alert-{state.split()[0]}"),
@@ -69,7 +69,7 @@ def tables(snapshot: Snapshot) -> Html:
     for shard in snapshot.tables:
         found[shard.table_schema, shard.table_name].append(shard)
     if not found:
-        return element("p", "There are no tables.", class_="none")
+        return element("p", "No tables.", class_="none")
     largest = sorted(found.items(), key=lambda item: -_rows(item[1]))
     rows = [
         (
@@ -81,7 +81,7 @@ def tables(snapshot: Snapshot) -> Html:
     ]
     more = len(found) - _TABLES
     rest = element("p", f"and {count(more, 'smaller table')}", class_="none") if more > 0 else None
-    return join((table(("Table", "Rows", "Rows of each shard"), rows, "tables"), rest))
+    return join((table(("Table", "Rows", "Rows per shard"), rows, "tables"), rest))
 
 
 def _rows(shards: Sequence[ShardInfo]) -> int:
@@ -125,13 +125,13 @@ def configuration(snapshot: Snapshot) -> Html:
     ]
     changed = [one for one in snapshot.cluster_settings if one["value"] != one["default_value"]]
     others = [one for one in snapshot.cluster_settings if one not in changed]
-    title = f"{count(len(others), 'setting')} of the cluster with default values"
+    title = f"{count(len(others), 'cluster setting')} with default values"
     return join(
         (
             element(
                 "p", " · ".join(f"{name} {version.get(name)}" for name in ("duckraft", "duckdb", "python"))
             ),
-            table(("Address", "Connections", "So far", "TLS"), listeners, "listeners"),
+            table(("Address", "Connections", "Total accepted", "TLS"), listeners, "listeners"),
             _settings(changed) if changed else None,
             element("details", element("summary", title), _settings(others)) if others else None,
         )
@@ -140,4 +140,4 @@ def configuration(snapshot: Snapshot) -> Html:
 
 def _settings(found: Sequence[Record]) -> Html:
     rows = [(one["name"], one["value"], one["description"]) for one in found]
-    return table(("Setting of the cluster", "Value", "Meaning"), rows, "settings")
+    return table(("Cluster setting", "Value", "Description"), rows, "settings")

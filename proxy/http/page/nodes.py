@@ -22,19 +22,21 @@ def nodes(snapshot: Snapshot) -> Html:
         (one["group_name"], _members(one, snapshot.group_replicas), one["primary_node"] or "none")
         for one in snapshot.groups
     ]
-    return join((cards, table(("Group of nodes", "Nodes", "Primary"), groups, "groups") if groups else None))
+    return join(
+        (cards, table(("Replication group", "Nodes", "Primary"), groups, "groups") if groups else None)
+    )
 
 
 def _members(group: Record, replicas: Sequence[Record]) -> str:
     """The nodes of a group, each with what is wrong with it."""
     troubles = {one["node"]: _trouble(one) for one in replicas if one["group_name"] == group["group_name"]}
-    troubles |= {node: "not there" for node in group["nodes"] if node not in group["present_nodes"]}
+    troubles |= {node: "unreachable" for node in group["nodes"] if node not in group["present_nodes"]}
     return ", ".join(f"{node} ({troubles[node]})" if troubles.get(node) else node for node in group["nodes"])
 
 
 def _trouble(replica: Record) -> str:
     lag_s = replica["lag_s"] or 0.0
-    behind = f"{lag_s:.0f} s behind" if lag_s > MOST_LAG_S else None
+    behind = f"lagging by {lag_s:.0f} s" if lag_s > MOST_LAG_S else None
     return "; ".join(filter(None, (behind, replica["ailments"])))
 
 
@@ -69,7 +71,7 @@ def _shards(count: int, role: str) -> Html:
 
 def _lag(replica: Record) -> str:
     if not replica["is_present"] or replica["lag_s"] is None or replica["lag_entries"] is None:
-        return "not known"
+        return "unknown"
     if not replica["lag_entries"]:
         return "none"
     lacks = replica["lag_entries"]

@@ -45,7 +45,7 @@ def parts_of_operators(snapshot: Snapshot, parts: Mapping[str, Html]) -> Mapping
 
 def _state(snapshot: Snapshot) -> Html:
     state = snapshot.state
-    where = f"node {snapshot.node}" if snapshot.node else "one server, no cluster"
+    where = f"node {snapshot.node}" if snapshot.node else "standalone server"
     doing = f"{count(state['clients'], 'client')} · {count(state['transactions'], 'open transaction')}"
     return element("p", f"{where} · {state['state']} for {duration(state['uptime_s'])} · {doing}")
 
@@ -53,7 +53,7 @@ def _state(snapshot: Snapshot) -> Html:
 def _findings(snapshot: Snapshot) -> Html:
     found = find(snapshot)
     if not found:
-        return element("h1", "All is well", class_="fine", aria_live="polite")
+        return element("h1", "No problems", class_="fine", aria_live="polite")
     worst = _LEVELS[found[0].level]
     return join(
         (

@@ -22,7 +22,7 @@ def plan_of(database: Database, session: str) -> Html:
 
     member = database.gateway.sessions.find(session)
     if member is None or not member.statement:
-        return element("p", "It has ended.", class_="none")
+        return element("p", "The statement has finished.", class_="none")
     try:
         # With the rights of whom it belongs to: what that one may not read is not read for the plan either.
         with database.session(member.client) as asking:
@@ -30,7 +30,7 @@ def plan_of(database: Database, session: str) -> Html:
             asking.execute(f"SET dialect = {quote_string(member.dialect)}").close()
             ((text,),) = asking.execute(f"EXPLAIN (FORMAT json) {member.statement}").fetchall()
     except Error as error:
-        return element("p", f"There is no plan to show: {error.message}", class_="none")
+        return element("p", f"No plan is available: {error.message}", class_="none")
     return element("ul", *_branches(json.loads(text)), class_="tree")
 
 

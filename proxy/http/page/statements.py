@@ -19,7 +19,7 @@ _LONGEST = 300
 def slow(snapshot: Snapshot) -> Html:
     """The last slow statements, the latest first, each with its plan."""
     if not snapshot.slow_queries:
-        return element("p", "None took longer than slow_query_threshold.", class_="none")
+        return element("p", "No statement has exceeded slow_query_threshold.", class_="none")
     return element("ul", *map(_slow, snapshot.slow_queries), class_="entries")
 
 
@@ -44,7 +44,7 @@ def _slow(one: SlowQuery) -> Html:
 def costly(snapshot: Snapshot) -> Html:
     """Statements by the time that all their calls took in the last hour."""
     if not snapshot.costly:
-        return element("p", "Nothing was run in the last hour.", class_="none")
+        return element("p", "No statements in the last hour.", class_="none")
     rows = [
         (
             element("code", figures.shape.statement[:_LONGEST]),
@@ -55,4 +55,4 @@ def costly(snapshot: Snapshot) -> Html:
         )
         for figures in snapshot.costly
     ]
-    return table(("Statement", "Time", "Calls", "95 %", "Failed"), rows, "costly")
+    return table(("Statement", "Time", "Calls", "p95", "Failed"), rows, "costly")

@@ -125,7 +125,7 @@ function listen() {
 }
 
 function complain() {
-  say("no", `no answer since ${clock(new Date(heardAt))}`);
+  say("no", `no response since ${clock(new Date(heardAt))}`);
 }
 
 // A browser may not notice that nobody is there any more, and it gives up when it was refused once.

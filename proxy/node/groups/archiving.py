@@ -117,7 +117,7 @@ class GroupArchiving:
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
         if self._gateway is None or not cluster_of(self._gateway).is_primary:
-            raise not_primary("another one keeps the archive")
+            raise not_primary("another node is responsible for archiving")
         told = json.loads(request)
         id_, wish = told.pop("id"), Wish(**told | {"settings": ArchiveSettings(**told["settings"])})
         with ThreadPoolExecutor(1, "duckraft-archive") as beside:
@@ -140,7 +140,7 @@ class GroupArchiving:
             home.timeline
         ):
             raise OperationalError(
-                f'its primary does not find the timeline {home.timeline} in "{home.location}"',
+                f'its primary cannot find timeline {home.timeline} in "{home.location}"',
                 sqlstate="58P01",
             )
         CLOCK.pass_by(wish.until_us)
@@ -172,4 +172,4 @@ class GroupArchiving:
 
 
 def _busy() -> OperationalError:
-    return OperationalError("it waits for the store", sqlstate="57P03", retryable=True)
+    return OperationalError("waiting for the archive storage", sqlstate="57P03", retryable=True)

@@ -62,7 +62,7 @@ class GroupNode:
                     self._records.note_founded(group)
                 return
             self._child = None
-            self._failed(group, f"has ended with {code}")
+            self._failed(group, f"exited with code {code}")
         if time.monotonic() - self._started_s < self._pause_s or not self._may_start(group):
             return
         self._started_s = time.monotonic()
@@ -70,14 +70,12 @@ class GroupNode:
         try:
             self._child = Child(self._options.group_program, name, self._options_for(group), processes)
         except (Error, OSError) as error:
-            self._failed(group, f"cannot start: {error}")
+            self._failed(group, f"could not start: {error}")
 
     def _failed(self, group: Group, what: str) -> None:
         was_steady = time.monotonic() - self._started_s > _STEADY_S
         self._pause_s = 0.0 if was_steady else min(max(_PAUSE_S, 2 * self._pause_s), _PAUSE_MAX_S)
-        log.warning(
-            'the process of the group "%s" %s, and is tried again after %g s', group.name, what, self._pause_s
-        )
+        log.warning('process for group "%s" %s; retrying in %g s', group.name, what, self._pause_s)
 
     def ask_to_stop(self) -> None:
         """Have the process end in order."""
@@ -99,7 +97,7 @@ class GroupNode:
         if _others(group, self._me.name):
             return True
         if not self._has_told_loss:
-            log.error('the files of the group "%s" are lost: no other node has them', group.name)
+            log.error('the files of group "%s" are lost: no other node has a copy', group.name)
             self._has_told_loss = True
         return False
 

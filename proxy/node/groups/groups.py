@@ -116,18 +116,18 @@ class NodeGroups:
                 return session
             if full := guest.stopped_by_disks():
                 raise OperationalError(
-                    f'too few nodes of the group "{known.name}" can take changes: the disk is full on '
+                    f'too few nodes of the group "{known.name}" can accept writes: the disk is full on '
                     + ", ".join(sorted(map(node_of_member, full))),
                     sqlstate="53100",
-                    hint="Free some space there; the group goes on by itself then.",
+                    hint="Free disk space on those nodes. The group then resumes automatically.",
                 )
             without_s = now - self._without_since_s.setdefault(known.id, now)
             if now > ends_at or without_s > _LOST_S or guest.without_quorum_s() > _SILENT_S:
                 raise OperationalError(
                     f'the group "{known.name}" has no primary at the moment',
                     sqlstate="57P03",
-                    hint=f"Most of its nodes must reach each other: {', '.join(known.nodes)}. SHOW GROUPS tells who is "
-                    "there.",
+                    hint=f"A majority of its nodes ({', '.join(known.nodes)}) must be able to reach each other. "
+                    "Check SHOW GROUPS.",
                     retryable=True,
                 )
             interruption.check()
@@ -144,7 +144,7 @@ class NodeGroups:
             if node_of_member(member.name) == node and (session := guest.open_at(member, reader, _ANSWER_S)):
                 return session
         raise OperationalError(
-            f'the group "{group}" cannot be read at {node} now', sqlstate="57P03", retryable=True
+            f'the group "{group}" cannot currently be read on {node}', sqlstate="57P03", retryable=True
         )
 
     def _find(self, name: str) -> Group:
@@ -158,7 +158,7 @@ class NodeGroups:
         """This node in the group's cluster. Raises OperationalError (57P03) after `close`."""
         with self._lock:
             if self._is_closed:  # Nobody would close a new one, and its threads would keep the process alive.
-                raise OperationalError("this node is stopping", sqlstate="57P03", retryable=True)
+                raise OperationalError("this node is shutting down", sqlstate="57P03", retryable=True)
             if group.id not in self._guests:
                 # What the caller has may be older than the addresses that `_take` has told the others.
                 latest = next((one for one in self._known.groups if one.id == group.id), group)

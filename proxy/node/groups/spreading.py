@@ -73,7 +73,7 @@ class Spreading:
             if cluster_of(self._database.gateway).is_primary and (note := self._note()) is not None:
                 self._spread(note)
         except Error as error:
-            log.info("the restored groups are not on all their nodes yet: %s", error.message)
+            log.info("restored groups are not yet replicated to all their nodes: %s", error.message)
 
     def _spread(self, note: _Note) -> None:
         zones, now_s = self._zones(), self._clock()

@@ -50,7 +50,7 @@ class Told:
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
         if self._known is None:
-            raise OperationalError("the asked node is about to start", sqlstate="57P03", retryable=True)
+            raise OperationalError("the remote node is still starting up", sqlstate="57P03", retryable=True)
         replica, duties = self._known
         status, detector = replica.journal.driver.status(), duties.detector
         told = [

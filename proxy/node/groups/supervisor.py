@@ -84,6 +84,6 @@ class Supervisor:
             self._stop([id_] if id_ in self._processes else [])
             folder = self._options.member.data / GROUPS_NAME / id_
             if folder.exists():
-                log.info("removes the files of a group that has left this node: %s", folder)
+                log.info("removing the files of a group that is no longer on this node: %s", folder)
                 shutil.rmtree(folder, ignore_errors=True)
             self._records.forget(id_, self._me.name)

@@ -54,7 +54,7 @@ class Connector:
                 raise OperationalError(
                     f"{address} is the address of {hello.identity}, not of node {number}",
                     sqlstate="28000",
-                    hint="One of the two has moved; look at the addresses of the nodes.",
+                    hint="One of the two nodes has changed its address. Check the node addresses.",
                 )
             if self.me.number != JOINING:  # Else it may meet nodes of several clusters.
                 self.acquaintances.admit(hello.identity)
@@ -66,9 +66,9 @@ class Connector:
                     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _UNACKNOWLEDGED_MS)
                 return await self._greet(sock, check, purpose, service)
         except TimeoutError:
-            raise unreachable(address, "no answer in time") from None
+            raise unreachable(address, "timed out") from None
         except UnicodeError:
-            raise unreachable(address, "this is no name of a host") from None
+            raise unreachable(address, "invalid host name") from None
         except OSError as error:
             # The event loop has a text of its own where the system's says more.
             number = error.errno or 0
@@ -89,10 +89,10 @@ class Connector:
                 _tune(sock)
                 return await self._greet(sock, check)
         except TimeoutError:
-            raise OperationalError("the handshake took too long", sqlstate="08006") from None
+            raise OperationalError("handshake timed out", sqlstate="08006") from None
         except OSError as error:
             raise OperationalError(
-                f"the handshake was cut off: {error.strerror or error}", sqlstate="08006"
+                f"handshake was interrupted: {error.strerror or error}", sqlstate="08006"
             ) from None
 
     async def close(self) -> None:
@@ -134,7 +134,7 @@ class Connector:
 async def _reach(address: Address) -> socket.socket:
     """A connection to the first of the host's addresses that answers."""
     loop = asyncio.get_running_loop()
-    failure = OSError("the name has no address")
+    failure = OSError("host name has no address")
     for family, kind, protocol, _, place in await loop.getaddrinfo(
         address.host, address.port, type=socket.SOCK_STREAM
     ):
@@ -164,6 +164,6 @@ def unreachable(address: Address, why: str) -> Error:
     return OperationalError(
         f"cannot reach the node at {address}: {why}",
         sqlstate="08001",
-        hint="Does it run, and is it the address at which it listens for other nodes?",
+        hint="Check that the node is running and listens for other nodes on this address.",
         retryable=True,
     )

@@ -159,9 +159,9 @@ class End(asyncio.Protocol):
 def tls_failed(error: Exception) -> OperationalError:
     """The error for a connection that could not be encrypted, or was ended by the other side's TLS."""
     return OperationalError(
-        f"the nodes could not agree on encryption: {error}",
+        f"TLS handshake between nodes failed: {error}",
         sqlstate="28000",
-        hint="Every node needs a certificate that the cluster's authority has signed, or none may have any.",
+        hint="Either give every node a certificate signed by the cluster's CA, or use no certificates.",
     )
 
 

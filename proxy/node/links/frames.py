@@ -67,9 +67,9 @@ class Header:
         """Read `HEADER_BYTES`. limit: for the length of the body."""
         body_bytes, kind, channel, flags, checksum = _HEADER.unpack(data)
         if body_bytes > limit:
-            raise violation(f"a frame of {body_bytes} bytes, where {limit} are the most")
+            raise violation(f"frame of {body_bytes} bytes exceeds the limit of {limit}")
         if kind not in _KINDS:
-            raise violation(f"a frame of the unknown kind {kind}")
+            raise violation(f"unknown frame kind {kind}")
         return cls(body_bytes, _KINDS[kind], channel, flags, checksum)
 
     def check(self, body: bytes | memoryview) -> None:
@@ -78,7 +78,7 @@ class Header:
             _checksum(_CHECKED.pack(self.body_bytes, self.kind, self.channel, self.flags), body)
             != self.checksum
         ):
-            raise violation("the checksum of a frame does not fit")
+            raise violation("frame checksum mismatch")
 
 
 def frame(kind: Kind, body: bytes | memoryview = b"", channel: int = 0, flags: int = 0) -> bytes:
@@ -125,7 +125,7 @@ class Assembler:
             return bytes(body)
         end = self._bytes + len(body)
         if end > self._limit:
-            raise violation(f"a message of more than {self._limit} bytes")
+            raise violation(f"message exceeds the limit of {self._limit} bytes")
         # Beyond its end, a bytearray grows by what is assigned.
         self._buffer[self._bytes : end] = body
         self._bytes = end
@@ -183,4 +183,4 @@ def _checksum(checked: bytes, body: bytes | memoryview) -> int:
 
 def violation(what: str) -> OperationalError:
     """The error for bytes that no node sends."""
-    return OperationalError(f"the other side does not keep to the protocol: {what}", sqlstate="08P01")
+    return OperationalError(f"protocol violation by the peer: {what}", sqlstate="08P01")

@@ -66,7 +66,7 @@ def told_error(body: bytes) -> Error:
     try:
         return error_of(json.loads(body)["error"])
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
-        return violation("an error is malformed")
+        return violation("malformed error message")
 
 
 async def _read(sock: socket.socket, kind: Kind) -> bytes:
@@ -74,9 +74,9 @@ async def _read(sock: socket.socket, kind: Kind) -> bytes:
     begin = await _read_exactly(sock, HEADER_BYTES)
     if begin[:2] == b"\x16\x03":
         raise OperationalError(
-            "the other node encrypts, and this one does not",
+            "the other node uses TLS, but this node does not",
             sqlstate="28000",
-            hint="Give certificates to all nodes of the cluster, or to none.",
+            hint="Configure certificates on all nodes of the cluster, or on none.",
         )
     header = Header.parse(begin, GREETING_BYTES_MAX)
     body = await _read_exactly(sock, header.body_bytes)
@@ -84,7 +84,7 @@ async def _read(sock: socket.socket, kind: Kind) -> bytes:
     if header.kind is Kind.ERROR:
         raise told_error(body)
     if header.kind is not kind:
-        raise violation(f"{header.kind.name} in place of {kind.name}")
+        raise violation(f"received {header.kind.name} instead of {kind.name}")
     return body
 
 
@@ -94,6 +94,6 @@ async def _read_exactly(sock: socket.socket, count: int) -> bytes:
     while len(pieces) < count:
         piece = await loop.sock_recv(sock, count - len(pieces))
         if not piece:
-            raise ConnectionResetError("it has hung up")
+            raise ConnectionResetError("connection closed by peer")
         pieces += piece
     return pieces

@@ -76,7 +76,7 @@ class Hello:
                 _text(told, "program"),
             )
         except (ValueError, TypeError, KeyError, RecursionError):
-            raise violation("the greeting is malformed") from None
+            raise violation("malformed greeting") from None
 
 
 class Handshake:
@@ -124,10 +124,11 @@ class Handshake:
         self._heard = data
         if hello.newest < OLDEST or hello.oldest > NEWEST:
             raise OperationalError(
-                f"{hello.identity} speaks versions {hello.oldest} to {hello.newest} of the protocol between nodes, "
-                f"this one {OLDEST} to {NEWEST}",
+                f"{hello.identity} supports node protocol versions {hello.oldest} to {hello.newest}, but "
+                f"this node supports {OLDEST} to {NEWEST}",
                 sqlstate="0A000",
-                hint=f"Bring both to versions of duckraft that are closer: {hello.program} and {__version__}.",
+                hint=f"Run compatible versions of duckraft on both nodes. They now run {hello.program} and "
+                f"{__version__}.",
             )
         if not self._is_dialer:
             self._purpose, self._service = hello.purpose, hello.service
@@ -141,9 +142,13 @@ class Handshake:
     def check(self, proof: bytes) -> None:
         """See whether the other knows the secret. Raises OperationalError (28P01)."""
         if not hmac.compare_digest(proof, self._proof_of(is_dialer=not self._is_dialer)):
-            between = " Or somebody in between decrypts what the nodes say." if self._binding else ""
+            between = (
+                " If they have it, something between the nodes may be intercepting TLS."
+                if self._binding
+                else ""
+            )
             raise OperationalError(
-                "the other node has another secret",
+                "the other node has a different cluster secret",
                 sqlstate="28P01",
                 hint=f"All nodes of a cluster need the same secret.{between}",
             )
@@ -154,14 +159,14 @@ class Handshake:
             raise OperationalError(
                 "the node has connected to itself, or to a copy of its data directory",
                 sqlstate=ITSELF,
-                hint="Look at the addresses of the other nodes; a data directory must not be copied for a new node.",
+                hint="Check the addresses of the other nodes. Do not copy a data directory to create a new node.",
             )
         if JOINING not in (me.number, other.number) and other.cluster != me.cluster:
             raise OperationalError(
                 f"{other} belongs to another cluster",
                 sqlstate="28000",
-                detail=f'It is of the cluster "{other.cluster}", this node of "{me.cluster}".',
-                hint="Look at the addresses of the other nodes.",
+                detail=f'It belongs to cluster "{other.cluster}", and this node belongs to "{me.cluster}".',
+                hint="Check the addresses of the other nodes.",
             )
 
     def _proof_of(self, *, is_dialer: bool) -> bytes:

@@ -30,7 +30,7 @@ class NodeIdentity:
     id: str
 
     def __str__(self) -> str:
-        return f'node "{self.name}" ({self.number})' if self.number else f'node "{self.name}", which joins'
+        return f'node "{self.name}" ({self.number})' if self.number else f'node "{self.name}" (joining)'
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,9 +55,10 @@ class Credentials:
     def __post_init__(self) -> None:
         if len(self.secret) < SECRET_BYTES_MIN:
             raise ProgrammingError(
-                f"the secret of the cluster has {len(self.secret)} bytes, and needs {SECRET_BYTES_MIN} at least",
+                f"cluster secret is too short: {len(self.secret)} bytes, but at least {SECRET_BYTES_MIN} are "
+                "required",
                 sqlstate="22023",
-                hint="Make one with: openssl rand -hex 32",
+                hint="Generate one with: openssl rand -hex 32",
             )
 
 
@@ -90,6 +91,6 @@ def _taken(what: str, known: NodeIdentity, node: NodeIdentity) -> OperationalErr
     return OperationalError(
         f"{what} belongs to another node",
         sqlstate="42710",
-        detail=f'It is that of {known} with the directory {known.id}; "{node.name}" has the directory {node.id}.',
+        detail=f'It is used by {known} with directory ID {known.id}; "{node.name}" has directory ID {node.id}.',
         hint="Give the new node another name, or remove the old one from the cluster first.",
     )

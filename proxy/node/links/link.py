@@ -76,7 +76,7 @@ class Link:
         """The node is somewhere else now."""
         if address != self.address:
             self.address = address
-            self.cut("the node has moved")
+            self.cut("the node address changed")
             self.hurry()
 
     def hurry(self) -> None:

@@ -194,7 +194,7 @@ class Links:
             if node is not None:
                 if node.keeping is not None:
                     node.keeping.cancel()
-                node.cut("it has left the cluster")
+                node.cut("the node left the cluster")
 
         self._wait_for(forget())
 
@@ -316,7 +316,7 @@ class Links:
     def _ended(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (bug := task.exception()) is not None:
-            log.error("a connection to other nodes is given up", exc_info=bug)
+            log.error("node connection closed after an unexpected error", exc_info=bug)
 
     async def _end(self) -> None:
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
@@ -324,7 +324,7 @@ class Links:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         for node in self._neighbours.values():
-            node.cut("this node stops")
+            node.cut("this node is shutting down")
         await self._connector.close()
 
     def _neighbour(self, number: int) -> _Neighbour:
@@ -368,7 +368,7 @@ class Links:
             while not (await asyncio.wait([doing], timeout=timeout_s))[0]:
                 heard_s = None if number is None else self.last_heard_s(number)
                 if heard_s is None or time.monotonic() - heard_s > timeout_s:
-                    raise unreachable(address, "no answer in time")
+                    raise unreachable(address, "timed out")
             return doing.result()
         finally:
             doing.cancel()
@@ -391,7 +391,7 @@ class Links:
             try:
                 handler(number, payload)
             except Exception:
-                log.exception("a message of node %d on channel %d could not be handled", number, channel)
+                log.exception("could not handle a message from node %d on channel %d", number, channel)
 
     def _tick(self) -> None:
         """Ping those that are quiet, and give up those that stay so."""
@@ -407,7 +407,7 @@ class Links:
             if node.link is not None:
                 node.link.ping()
             if now - max(heard_at, self._awake_at) > self._silence_s:
-                node.cut(f"nothing came for {self._silence_s:g} s")
+                node.cut(f"no data received for {self._silence_s:g} s")
 
 
 def _state(link: Link, contact: Contact) -> LinkState:
@@ -415,4 +415,6 @@ def _state(link: Link, contact: Contact) -> LinkState:
 
 
 def _stopped() -> OperationalError:
-    return OperationalError("the connections to other nodes are closed: this node stops", sqlstate="57P01")
+    return OperationalError(
+        "connections to other nodes are closed: this node is shutting down", sqlstate="57P01"
+    )

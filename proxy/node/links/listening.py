@@ -49,7 +49,7 @@ class Listener:
             raise OperationalError(
                 f"cannot listen for other nodes on {address}: {error.strerror or error}",
                 sqlstate="58030",
-                hint="Is another node running there? Give another address.",
+                hint="Check whether another node is using this address, or choose a different one.",
             ) from None
         self._socket.setblocking(False)
         self.address = Address(address.host, self._socket.getsockname()[1])
@@ -62,7 +62,7 @@ class Listener:
                 try:
                     sock, place = await loop.sock_accept(self._socket)
                 except OSError as error:
-                    log.error("cannot take a connection: %s", error.strerror or error)
+                    log.error("could not accept a connection: %s", error.strerror or error)
                     await asyncio.sleep(_AGAIN_S)
                     continue
                 if len(self._pending) >= PENDING_MAX:
@@ -93,4 +93,4 @@ class Listener:
         if len(self._told) >= _TOLD_MAX:
             self._told.clear()
         self._told[host, error.message] = now
-        log.warning("refused a connection from %s: %s", host, error.message)
+        log.warning("rejected a connection from %s: %s", host, error.message)

@@ -74,6 +74,4 @@ def unpack(packed: bytes | memoryview, limit: int) -> bytes:
             return body
         except (OSError, ValueError):
             pass
-    raise OperationalError(
-        "the other side does not keep to the protocol: a frame cannot be decompressed", sqlstate="08P01"
-    )
+    raise OperationalError("protocol violation by the peer: could not decompress a frame", sqlstate="08P01")

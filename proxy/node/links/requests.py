@@ -55,9 +55,9 @@ class Sender:
         """Send a message. Raises OperationalError (54000) for one that is too long, before anything is sent."""
         if len(payload) > MESSAGE_BYTES_MAX:
             raise OperationalError(
-                f"{len(payload)} bytes are too much for one message to another node",
+                f"message of {len(payload)} bytes is too large to send to another node",
                 sqlstate="54000",
-                hint=f"Send pieces of {MESSAGE_BYTES_MAX} bytes at most.",
+                hint=f"Split it into messages of at most {MESSAGE_BYTES_MAX} bytes.",
             )
         for piece in message_frames(payload, packer=self._packer):
             begin = time.monotonic()
@@ -108,7 +108,7 @@ class Answer(Iterator[bytes]):
                 if header.kind is Kind.END:
                     return None
                 if header.kind is not Kind.DATA:
-                    raise violation(f"{header.kind.name} in an answer")
+                    raise violation(f"unexpected {header.kind.name} in a response")
                 if (piece := self._assembler.add(header, body)) is not None:
                     return piece
 
@@ -142,7 +142,7 @@ def argument(sock: socket.socket) -> bytes:
         while True:
             header, body = _read_frame(sock)
             if header.kind is not Kind.DATA:
-                raise violation(f"{header.kind.name} in a request")
+                raise violation(f"unexpected {header.kind.name} in a request")
             if (message := assembler.add(header, body)) is not None:
                 return message
 
@@ -162,9 +162,9 @@ def respond(sock: socket.socket, handler: Callable[[bytes], Iterable[bytes]]) ->
         except Error as error:
             sender.frame(error_frame(error, PIECE_BYTES))
         except Exception as error:
-            log.exception("a request of another node has failed")
+            log.exception("request from another node failed")
             bug = InternalError(
-                f"{type(error).__name__}: {error}", hint="The log of the asked node has more."
+                f"{type(error).__name__}: {error}", hint="See the log of the remote node for details."
             )
             sender.frame(error_frame(bug, PIECE_BYTES))
 
@@ -175,7 +175,7 @@ def _told_if_lost() -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        why = "it did not answer in time" if isinstance(error, TimeoutError) else error.strerror or str(error)
+        why = "timed out" if isinstance(error, TimeoutError) else error.strerror or str(error)
         raise OperationalError(
             f"the connection to another node was lost: {why}", sqlstate="08006", outcome_known=False
         ) from None
@@ -193,7 +193,7 @@ def _read_exactly(sock: socket.socket, count: int) -> bytes:
     while count:
         piece = sock.recv(count)
         if not piece:
-            raise ConnectionResetError("it has hung up")
+            raise ConnectionResetError("connection closed by peer")
         pieces.append(piece)
         count -= len(piece)
     return pieces[0] if len(pieces) == 1 else b"".join(pieces)

@@ -59,18 +59,18 @@ class Services:
         is_joining = hello.identity.number == JOINING
         if is_joining and not (hello.purpose is Purpose.REQUEST and hello.service in self._joining):
             raise OperationalError(
-                f"{hello.identity} must have joined before it can do this",
+                f"{hello.identity} has not joined the cluster",
                 sqlstate="28000",
-                hint="Have it join the cluster first.",
+                hint="Add the node to the cluster first.",
             )
         is_unknown = (hello.purpose is Purpose.REQUEST and hello.service not in self._requests) or (
             hello.purpose is Purpose.SOCKET and hello.service not in self._sockets
         )
         if is_unknown:
             raise ProgrammingError(
-                f'this node does not know the {hello.purpose} "{hello.service}"',
+                f'this node does not support the {hello.purpose} "{hello.service}"',
                 sqlstate="42704",
-                hint="Do both nodes run the same version of duckraft?",
+                hint="Check that both nodes run the same version of duckraft.",
             )
 
     def start(self, connected: Connected) -> None:
@@ -94,7 +94,7 @@ def _hand_over(sock: socket.socket, peer: Peer, handler: SocketHandler) -> None:
         sock.settimeout(None)
         handler(peer, argument, sock)
     except (Error, OSError) as error:
-        log.warning("a socket of %s has ended: %s", peer.node, error)
+        log.warning("connection from %s closed: %s", peer.node, error)
         sock.close()
     except BaseException:
         sock.close()

@@ -87,7 +87,7 @@ class Wire:
     def send(self, channel: int, payload: bytes) -> bool:
         """Have a message arrive, unless the connection ends before. False if it cannot go. Any thread may call it."""
         if len(payload) > MESSAGE_BYTES_MAX:
-            log.error("a message of %d bytes is longer than any node takes", len(payload))
+            log.error("message of %d bytes exceeds the size limit", len(payload))
             return False
         return self._send(len(payload), message_frames(payload, channel, self._packer))
 
@@ -184,7 +184,7 @@ class Wire:
             self.close(_reason(error))
             return
         if not count:
-            self.close("it has hung up")
+            self.close("connection closed by peer")
             return
         self._contact.heard_at = time.monotonic()
         try:
@@ -201,7 +201,7 @@ class Wire:
         elif header.kind is Kind.PING and len(body) == len(_PING):
             self._send_frame(frame(Kind.PONG, body))
         elif header.kind is not Kind.PONG or len(body) != len(_PING):
-            raise violation(f"{header.kind.name} of {len(body)} bytes among messages")
+            raise violation(f"unexpected {header.kind.name} of {len(body)} bytes in the message stream")
 
 
 def _reason(error: OSError) -> str:

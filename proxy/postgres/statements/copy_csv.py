@@ -99,9 +99,7 @@ class CsvReader(LineReader):
             if position < len(block):
                 if not block.startswith(self._newline, position):
                     what = "carriage return" if block.startswith(b"\r", position) else "newline"
-                    raise self.error(
-                        self._line + lines, f"unquoted {what} found in data: put quotes around it"
-                    )
+                    raise self.error(self._line + lines, f"unquoted {what} found in data: quote the field")
                 position += len(self._newline)
             yield fields, lines
 

@@ -151,7 +151,8 @@ class LineReader:
         self.header = [value.decode(errors="replace") for value, _ in record]
         if self._options.header == "match" and self.header != list(self._columns):
             raise self.error(
-                1, f"the header is {', '.join(self.header)}, the columns are {', '.join(self._columns)}"
+                1,
+                f"header ({', '.join(self.header)}) does not match the columns ({', '.join(self._columns)})",
             )
         self._line += max(block.count(self._newline, 0, end), 1)
         return block[end:]

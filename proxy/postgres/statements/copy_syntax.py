@@ -216,7 +216,7 @@ def _options(given: dict[str, Any], *, is_in: bool) -> CopyOptions:
         raise ProgrammingError(
             f'COPY format "{kind}" not recognized',
             sqlstate="22023",
-            hint="It is text, csv or binary. A COPY with a file has the formats of DuckDB.",
+            hint="Use text, csv or binary. COPY with a file supports the DuckDB formats.",
         )
     given.pop("freeze", None)
     header = given.pop("header", "off")

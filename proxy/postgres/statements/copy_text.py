@@ -61,7 +61,7 @@ class TextReader(LineReader):
         if not block.startswith(self._newline, position):
             is_return = block.startswith(b"\r", position)
             what, escape = ("carriage return", "\\r") if is_return else ("newline", "\\n")
-            raise self.error(self._line + 1, f'literal {what} found in data: use "{escape}" for it')
+            raise self.error(self._line + 1, f'literal {what} found in data: use "{escape}" instead')
 
     def _fields(self, line: bytes) -> list[Field]:
         fields: list[Field] = []
@@ -98,7 +98,7 @@ class TextReader(LineReader):
             for value in values.to_pylist()
         ]
         if any(value is not None and "\0" in value for value in resolved):
-            raise ValueError("a text has no character of code 0")
+            raise ValueError("text cannot contain a zero byte")
         return pa.array(resolved, pa.string())
 
 

@@ -152,7 +152,7 @@ class CsvWriter(TextWriter):
         unknown = forced - {column.name.lower() for column in columns} - {ALL_COLUMNS}
         if unknown:
             raise ProgrammingError(
-                f'FORCE_QUOTE column "{unknown.pop()}" is not among those copied', sqlstate="42703"
+                f'FORCE_QUOTE column "{unknown.pop()}" not referenced by COPY', sqlstate="42703"
             )
         self._quoted = "[" + re.escape(options.delimiter + options.quote) + "\\r\\n]"
         self._is_single = len(columns) == 1

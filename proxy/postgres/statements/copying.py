@@ -69,7 +69,7 @@ class CopyIn:
         options = self._text.options
         for wanted in (*options.force_null, *options.force_not_null):
             if wanted != "*" and wanted.lower() not in {column.name.lower() for column in self.columns}:
-                raise ProgrammingError(f'FORCE column "{wanted}" is not among those copied', sqlstate="42703")
+                raise ProgrammingError(f'FORCE column "{wanted}" not referenced by COPY', sqlstate="42703")
         names = [column.name for column in self.columns]
         match options.format:
             case "binary":
@@ -108,7 +108,9 @@ class CopyIn:
         header = self._reader.header if isinstance(self._reader, LineReader) else []
         names = [column.name for column in self.columns]
         if is_other_order(header, names):
-            hint = f"Name the columns as the header does: COPY {self._text.name[-1]} ({', '.join(header)}) FROM …"
+            hint = (
+                f"List the columns as in the header: COPY {self._text.name[-1]} ({', '.join(header)}) FROM …"
+            )
             self._state.tell(other_order(f'COPY "{self._text.name[-1]}"', header, names, hint))
 
     def abort(self) -> None:

@@ -99,7 +99,7 @@ class Cursors:
             raise ProgrammingError(
                 "DECLARE CURSOR can only be used in transaction blocks",
                 sqlstate="25P01",
-                hint="BEGIN first, or declare it WITH HOLD.",
+                hint="Run BEGIN first, or declare the cursor WITH HOLD.",
             )
         result = run(wants_arrow)
         types = wants_arrow(result.columns)
@@ -390,5 +390,5 @@ def _only_forward() -> ProgrammingError:
     return ProgrammingError(
         "cursor can only scan forward",
         sqlstate="55000",
-        hint="DECLARE it again, or ask for the rows in the other order.",
+        hint="Declare the cursor again, or reverse the sort order of the query.",
     )

@@ -28,7 +28,10 @@ if TYPE_CHECKING:
     from ..state import ClientState
 
 _USAGE = "DO $$ BEGIN statement; … [EXCEPTION WHEN condition THEN NULL;] END $$"
-_HINT = "A DO runs statements, with IF … THEN … END IF and EXCEPTION WHEN … THEN. Send others one by one."
+_HINT = (
+    "A DO block supports SQL statements, IF … THEN … END IF and EXCEPTION WHEN … THEN. Otherwise, send the "
+    "statements individually."
+)
 _SAVEPOINT = "duckraft_do"
 _THERE_ALREADY = frozenset({"42710", "42P07", "42701", "42P06", "42723"})
 _CONDITIONS = {
@@ -173,7 +176,7 @@ def find_do(state: ClientState, sql: str, find: Callable[[ClientState, str], obj
 
 def _take_language(words: Words) -> None:
     if words.take("LANGUAGE") and (language := words.name().lower()) != "plpgsql":
-        raise NotSupportedError(f'DO in the language "{language}" is not supported', hint=_HINT)
+        raise NotSupportedError(f'language "{language}" is not supported in a DO block', hint=_HINT)
 
 
 def _steps(words: Words, body: str) -> Iterator[_Step]:
@@ -203,9 +206,9 @@ def _checked(step: str) -> str:
     """A statement of SQL. Raises NotSupportedError for one that gives a variable a value."""
     reader = Reader(step)
     if reader.symbol(1) in (":=", "=", ":"):
-        raise NotSupportedError("an assignment in a DO is not supported", hint=_HINT)
+        raise NotSupportedError("assignment is not supported in a DO block", hint=_HINT)
     if reader.word(0) == "SELECT" and reader.find(0, "INTO") is not None:
-        raise NotSupportedError("SELECT INTO in a DO is not supported", hint=_HINT)
+        raise NotSupportedError("SELECT INTO is not supported in a DO block", hint=_HINT)
     return step
 
 
@@ -243,4 +246,4 @@ def _text_until(words: Words, body: str, end: str) -> str:
 def _refuse(words: Words) -> None:
     """Raise NotSupportedError for what comes next."""
     word = "" if words.next is None else words.next.text
-    raise NotSupportedError(f"{word.upper()} in a DO is not supported", hint=_HINT)
+    raise NotSupportedError(f"{word.upper()} is not supported in a DO block", hint=_HINT)

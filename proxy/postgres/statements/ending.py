@@ -113,7 +113,7 @@ def find_listen(state: ClientState, sql: str) -> Statement:
     if verb == "UNLISTEN":
         return Change("UNLISTEN", state.check_usable)
     raise NotSupportedError(
-        f"{verb} is not supported", hint="Ask a table for what is new, or use a message queue."
+        f"{verb} is not supported", hint="Poll a table for new rows, or use a message queue."
     )
 
 

@@ -37,7 +37,7 @@ def find_extension(state: ClientState, sql: str) -> Statement | None:
     elif verb == "CREATE":
         raise NotSupportedError(
             f'extension "{name}" is not available',
-            hint=f"There are {', '.join(EXTENSIONS)}. INSTALL and LOAD bring those of DuckDB.",
+            hint=f"Available extensions: {', '.join(EXTENSIONS)}. Use INSTALL and LOAD for DuckDB extensions.",
             position=position,
         )
     elif is_lenient:

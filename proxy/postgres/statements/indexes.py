@@ -66,7 +66,7 @@ class CreateIndex(Statement):
         index = self._index
         if index.skipped:
             self._state.run(f"SELECT 1 FROM {index.table} LIMIT 0").close()
-            told = f"an index on {index.table} is skipped: {index.skipped}"
+            told = f"skipping an index on {index.table}: {index.skipped}"
             detail = "Queries give the same results without it."
             self._state.tell(Notice(told, sqlstate="01000", severity="WARNING", detail=detail))
             return Result((), "CREATE INDEX")
@@ -153,7 +153,7 @@ def find_create_index(state: ClientState, sql: str) -> Statement | None:
 
 def _why_skipped(reader: Reader, method: str, opening: int, closing: int) -> str:
     if method in _MISSING_METHODS:
-        return f"there is no access method {method.lower()}"
+        return f"access method {method.lower()} is not supported"
     return "JSON expressions cannot be indexed" if _has_json(reader, opening, closing) else ""
 
 

@@ -60,11 +60,12 @@ class DropSequence(Statement):
         if drawing and (sequence.identity or not self._cascades):
             table, column = drawing[0]
             raise ProgrammingError(
-                f'cannot drop sequence "{sequence.name}" because column "{column}" of table "{table.name}" needs it',
+                f'cannot drop sequence "{sequence.name}" because column "{column}" of table "{table.name}" '
+                "requires it",
                 sqlstate="2BP01",
-                hint="ALTER COLUMN … DROP IDENTITY drops it."
+                hint="Use ALTER COLUMN … DROP IDENTITY instead."
                 if sequence.identity
-                else "CASCADE drops that default.",
+                else "Use CASCADE to drop the column default too.",
             )
         return [
             f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} DROP DEFAULT"

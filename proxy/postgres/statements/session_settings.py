@@ -72,7 +72,9 @@ def time_zone(database: Database, value: str) -> str:
         name = f"Etc/GMT{'+' if is_west else '-'}{int(hours['hours'])}"
         if name.lower() in _zones:
             return name
-    raise invalid(TIME_ZONE, value, "Name it as in 'Europe/Berlin', or give whole hours from UTC.")
+    raise invalid(
+        TIME_ZONE, value, "Use a time zone name such as 'Europe/Berlin', or a UTC offset in whole hours."
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -254,7 +254,9 @@ def text_of(lexeme: Lexeme) -> str:
     if lexeme.string is not None:
         return lexeme.string
     if lexeme.kind is Kind.STRING:
-        raise ProgrammingError("a value is written as '…'", sqlstate="42601", position=lexeme.start + 1)
+        raise ProgrammingError(
+            "a string value must be written as '…'", sqlstate="42601", position=lexeme.start + 1
+        )
     return lexeme.identifier if lexeme.kind is Kind.QUOTED else lexeme.text.lower()
 
 

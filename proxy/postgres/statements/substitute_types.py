@@ -26,7 +26,9 @@ from .statement import Statement, refuse_parameters
 if TYPE_CHECKING:
     from ..state import ClientState
 
-_AS_TEXT = "Its values are not checked, they compare as text, and its operators and functions are missing."
+_AS_TEXT = (
+    "Its values are not validated and are compared as text. Its operators and functions are not available."
+)
 
 
 class Substitute(Statement):
@@ -82,7 +84,8 @@ def find_type(state: ClientState, sql: str) -> Statement | None:
         )
     if reader.word(0) == "ALTER" and reader.word(behind) != "OWNER":
         raise NotSupportedError(
-            "ALTER DOMAIN can only change the owner", hint="A domain is another name for its base type here."
+            "ALTER DOMAIN can only change the owner",
+            hint="In duckraft, a domain is an alias for its base type.",
         )
     word = reader.lexemes[at]
     tag = "COMMENT" if at == 2 else f"{reader.word(0)} DOMAIN"

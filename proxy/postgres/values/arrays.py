@@ -56,9 +56,9 @@ def shape(value: Sequence[Any], dimensions: int) -> tuple[int, ...]:
     for _ in range(dimensions):
         if any(row is None for row in rows):
             raise DataError(
-                "an array of PostgreSQL cannot have a NULL in place of a row",
+                "a PostgreSQL array cannot contain a NULL subarray",
                 sqlstate="2202E",
-                hint="Ask for it as JSON: to_json(…).",
+                hint="Select the value as JSON with to_json(…).",
             )
         if not rows or not rows[0]:
             return ()
@@ -73,7 +73,7 @@ def parse_array_text(data: bytes) -> list[Any]:
     at = found.end() if found else 0
     data = data.strip()[at:] if not found else data[at:].strip()
     if not data.startswith(b"{"):
-        raise ValueError("an array begins with {")
+        raise ValueError("array must begin with {")
     root: list[Any] = []
     open_lists, at = [root], 1
     wants_item = True
@@ -82,10 +82,10 @@ def parse_array_text(data: bytes) -> list[Any]:
             at += 1
         mark = data[at : at + 1]
         if not mark:
-            raise ValueError("the array has no end")
+            raise ValueError("unterminated array")
         if mark == b"{":
             if not wants_item or len(open_lists) == _MAX_DIMENSIONS:
-                raise ValueError("an array is not expected there")
+                raise ValueError("unexpected subarray")
             inner: list[Any] = []
             open_lists[-1].append(inner)
             open_lists.append(inner)
@@ -108,7 +108,7 @@ def parse_array_text(data: bytes) -> list[Any]:
             open_lists[-1].append(item)
             wants_item = False
     if data[at:].strip():
-        raise ValueError("something follows the array")
+        raise ValueError("unexpected data after the array")
     _check_rectangular(root)
     return root
 
@@ -117,23 +117,23 @@ def parse_array_binary(data: bytes) -> tuple[int, list[Any]]:
     """The OID of the values' type, and the values as in `parse_array_text`. Raises ValueError, struct.error."""
     count, has_nulls, element_oid = struct.unpack_from("!iiI", data)
     if not 0 <= count <= _MAX_DIMENSIONS or has_nulls not in (0, 1):
-        raise ValueError("the header of the array is wrong")
+        raise ValueError("invalid array header")
     lengths = [struct.unpack_from("!ii", data, 12 + 8 * at)[0] for at in range(count)]
     at, total = 12 + 8 * count, 1 if count else 0
     for length in lengths:
         total *= length
         if length < 0 or total * 4 > len(data):
-            raise ValueError("the dimensions of the array are wrong")
+            raise ValueError("invalid array dimensions")
     items: list[Any] = []
     for _ in range(total):
         (size,) = struct.unpack_from("!i", data, at)
         at += 4
         if size < -1 or at + max(size, 0) > len(data):
-            raise ValueError("a value of the array is cut off")
+            raise ValueError("array element is truncated")
         items.append(None if size < 0 else data[at : at + size])
         at += max(size, 0)
     if at != len(data):
-        raise ValueError("something follows the array")
+        raise ValueError("unexpected data after the array")
     for length in reversed(lengths[1:]):
         items = [items[start : start + length] for start in range(0, len(items), length)] if length else []
     return element_oid, items
@@ -162,7 +162,7 @@ def _flat(value: Sequence[Any], dimensions: int) -> Iterator[Any]:
 def _item(data: bytes, at: int) -> tuple[bytes | None, int]:
     found = _ITEM.match(data, at)
     if found is None:
-        raise ValueError("a quote is not closed")
+        raise ValueError("unterminated quoted string")
     if found[1] is not None:
         return _ESCAPED.sub(rb"\1", found[1]), found.end()
     plain = found[2].rstrip()
@@ -175,11 +175,11 @@ def _check_rectangular(value: list[Any]) -> None:
     """Raise ValueError unless every row has as many values, and as deep, as those beside it."""
     rows = [item for item in value if isinstance(item, list)]
     if rows and (len(rows) != len(value) or len({len(row) for row in rows}) > 1):
-        raise ValueError("the rows of the array differ in length")
+        raise ValueError("subarrays have different lengths")
     for row in rows:
         _check_rectangular(row)
     if len({_depth(row) for row in rows}) > 1:
-        raise ValueError("the rows of the array differ in depth")
+        raise ValueError("subarrays have different depths")
 
 
 def _depth(value: Any) -> int:

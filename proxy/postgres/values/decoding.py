@@ -58,7 +58,7 @@ def decode(value: bytes, oid: int, code: int) -> Any:
     known = by_oid(oid)
     if known is None and code:
         raise NotSupportedError(
-            f"parameters of the type with OID {oid} are not taken in binary format", hint="Send them as text."
+            f"binary format is not supported for parameters of type OID {oid}", hint="Send them as text."
         )
     if code not in (0, 1):
         raise DataError(f"unsupported format code: {code}", sqlstate="22023")
@@ -90,7 +90,7 @@ def _array(value: bytes, element: int, code: int) -> Any:
         inner, items = parse_array_binary(value)
         is_own = element == types.TEXT and by_oid(inner) is None  # An enum, whose labels are texts.
         if items and inner != element and not is_own:
-            raise ValueError(f"the elements have the type with OID {inner}")
+            raise ValueError(f"unexpected element type OID {inner}")
     else:
         items = parse_array_text(value)
     return _deep(items, lambda item: _scalar(item, element, code))
@@ -204,7 +204,7 @@ def _timestamptz(micros: int) -> Any:
 
 def _time(micros: int) -> Any:
     if not 0 <= micros <= moments.DAY_US:
-        raise ValueError("the time is not within a day")
+        raise ValueError("time value is out of range")
     if micros == moments.DAY_US:
         return _Typed("24:00:00", "TIME")
     return (datetime.min + timedelta(microseconds=micros)).time()
@@ -329,9 +329,7 @@ def _text_bit(text: str) -> Any:
 
 def _bits(text: str) -> Any:
     if not text:
-        raise DataError(
-            "a bit string without bits cannot be kept", sqlstate="22026", hint="NULL stands for nothing."
-        )
+        raise DataError("empty bit strings are not supported", sqlstate="22026", hint="Use NULL instead.")
     return _Typed(text, "BIT")
 
 
@@ -340,7 +338,7 @@ def _bits(text: str) -> Any:
 
 def _binary_bool(data: bytes) -> bool:
     if len(data) != 1:
-        raise ValueError("a boolean is one byte")
+        raise ValueError("a boolean must be one byte")
     return data != b"\0"
 
 
@@ -376,13 +374,13 @@ def _binary_interval(data: bytes) -> Any:
 def _binary_bit(data: bytes) -> Any:
     (count,) = struct.unpack_from("!i", data)
     if count < 0 or len(data) != 4 + (count + 7) // 8:
-        raise ValueError("the length of the bit string is wrong")
+        raise ValueError("invalid bit string length")
     return _bits("".join(f"{byte:08b}" for byte in data[4:])[:count])
 
 
 def _binary_jsonb(data: bytes) -> str:
     if data[:1] != b"\x01":
-        raise ValueError("the version of the JSON is not 1")
+        raise ValueError("unsupported jsonb version number")
     return _text(data[1:])
 
 

@@ -13,6 +13,6 @@ def checked(length: int) -> int:
         raise OperationalError(
             f"a row of {length} bytes is too long for one message",
             sqlstate="54000",
-            hint="Clients take 1 GB at most. Ask for less of the row.",
+            hint="The limit is 1 GB. Select fewer or smaller values.",
         )
     return length

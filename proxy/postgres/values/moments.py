@@ -283,7 +283,7 @@ def _micros(found: re.Match[str]) -> int:
     fraction = int(f"{found['fraction'] or '':0<6}"[:6])
     micros = ((hour * 60 + minute) * 60 + second) * SECOND_US + fraction
     if minute > 59 or second > 60 or micros > DAY_US:
-        raise ValueError(f"there is no time {found[0]}")
+        raise ValueError(f"invalid time {found[0]}")
     return micros
 
 

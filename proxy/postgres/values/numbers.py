@@ -86,10 +86,10 @@ def parse_numeric_binary(data: bytes) -> Decimal:
     if sign in (_INFINITE, _MINUS_INFINITE):
         return Decimal("Infinity" if sign == _INFINITE else "-Infinity")
     if sign not in (0, _NEGATIVE) or count > _MAX_GROUPS or len(data) != 8 + 2 * count or scale > 16_383:
-        raise ValueError("the header of the number is wrong")
+        raise ValueError("invalid numeric header")
     groups = struct.unpack_from(f"!{count}H", data, 8)
     if any(group > 9999 for group in groups):
-        raise ValueError("a digit of the number is wrong")
+        raise ValueError("invalid digit in numeric value")
     digits = "".join(f"{group:04d}" for group in groups) or "0"
     value = Decimal(f"{'-' if sign else ''}{digits}E{(weight + 1 - count) * _BASE_DIGITS if count else 0}")
     try:

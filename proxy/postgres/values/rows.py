@@ -160,7 +160,7 @@ def _digits_binary(value: Decimal) -> bytes:
 
 def _formats(count: int, formats: Sequence[int]) -> tuple[int, ...]:
     if any(code not in (0, 1) for code in formats):
-        raise OperationalError("a format code is neither 0 nor 1", sqlstate="08P01")
+        raise OperationalError("format code must be 0 or 1", sqlstate="08P01")
     if len(formats) <= 1:
         return tuple(formats) * count if formats else (0,) * count
     if len(formats) != count:

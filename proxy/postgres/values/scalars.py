@@ -78,7 +78,7 @@ def _days(value: Any) -> int:
         return moments.days_of(value)
     days = moments.parse_date(value)
     if days is None:
-        raise DataError(f'the date "{value}" has no form of PostgreSQL', sqlstate="22008")
+        raise DataError(f'date "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
     return days
 
 
@@ -89,7 +89,7 @@ def _micros(value: Any) -> int:
         return moments.micros_of(value)
     found = moments.parse_timestamp(value)
     if found is None:
-        raise DataError(f'the timestamp "{value}" has no form of PostgreSQL', sqlstate="22008")
+        raise DataError(f'timestamp "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
     return found[0] - (found[1] or 0) * moments.SECOND_US
 
 
@@ -130,7 +130,7 @@ def _time_us(value: Any) -> int:
         return moments.time_micros(value)
     found = moments.parse_time(value)
     if found is None:
-        raise DataError(f'the time "{value}" has no form of PostgreSQL', sqlstate="22008")
+        raise DataError(f'time "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
     return found[0]
 
 
@@ -147,7 +147,7 @@ def _timetz_parts(value: Any) -> tuple[int, int]:
         return moments.time_micros(value), int(offset.total_seconds())
     found = moments.parse_time(value)
     if found is None:
-        raise DataError(f'the time "{value}" has no form of PostgreSQL', sqlstate="22008")
+        raise DataError(f'time "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
     return found[0], found[1] or 0
 
 
@@ -161,7 +161,7 @@ def _interval_parts(value: Any) -> moments.Interval:
         return 0, value.days, (value - timedelta(days=value.days)) // _MICROSECOND
     found = moments.parse_interval(value) if isinstance(value, str) else value
     if found is None:
-        raise DataError(f'the interval "{value}" has no form of PostgreSQL', sqlstate="22007")
+        raise DataError(f'interval "{value}" cannot be represented in PostgreSQL format', sqlstate="22007")
     months, days, micros = found
     return months, days, micros
 
@@ -198,9 +198,9 @@ def _fitting(pack: Callable[[int], bytes], value: int, kind: str) -> bytes:
         return pack(value)
     except struct.error:
         raise DataError(
-            f"the {kind} is out of the range of the binary format",
+            f"{kind} is out of range for the binary format",
             sqlstate="22008",
-            hint="Ask for it as text.",
+            hint="Request it in text format.",
         ) from None
 
 

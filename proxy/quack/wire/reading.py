@@ -55,13 +55,13 @@ def read_vector(reader: Reader, kind: LogicalType, count: int, above: Valid = No
             indexes = np.frombuffer(reader.expect(91, _OF).raw(4 * count, "indexes"), "<u4").copy()
             size = reader.expect(92, _OF).unsigned()
             if count and int(indexes.max()) >= size:
-                raise reader.error(f"an index is beyond a dictionary of {size} values")
+                raise reader.error(f"index is out of range for a dictionary of {size} values")
             reader.spend(size * _ROW_BYTES)
             array = _picked(reader, _flat(reader, kind, size), indexes, above)
         case _Form.SEQUENCE:
             array = _sequence(reader, kind, count, above)
         case _:
-            raise reader.error(f"a vector has the form {form}")
+            raise reader.error(f"invalid vector type {form}")
     reader.end(_OF)
     return array
 
@@ -94,11 +94,11 @@ def _sizes(array: pa.Array) -> Numbers:
 def _sequence(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Array:
     start, step = reader.expect(91, _OF).signed(), reader.expect(92, _OF).signed()
     if kind.id not in _INTEGERS:
-        raise reader.error(f"a sequence is of type {kind.id.name}")
+        raise reader.error(f"invalid type {kind.id.name} for a sequence")
     dtype = scalars.dtype_of(kind)
     bounds = np.iinfo(dtype)
     if not all(bounds.min <= value <= bounds.max for value in (start, start + step * max(count - 1, 0))):
-        raise reader.error(f"a sequence goes beyond the range of {kind.id.name}")
+        raise reader.error(f"sequence exceeds the range of {kind.id.name}")
     reader.spend(count * dtype.itemsize)
     # What overflows on the way comes right again, since the ends fit.
     return scalars.read((np.arange(count, dtype=np.int64) * step + start).astype(dtype), kind, valid)
@@ -145,12 +145,12 @@ def _strings(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.
         total = reader.unsigned()
         lengths = np.frombuffer(reader.expect(108, _OF).raw(4 * count, "lengths"), "<u4").astype(np.int64)
         if int(lengths.sum()) != total:
-            raise reader.error(f"the lengths of strings do not add up to {total}")
+            raise reader.error(f"string lengths do not add up to {total}")
         data = np.frombuffer(reader.expect(109, _OF).raw(total, "strings"), np.uint8)
     else:
         _counted(reader, 102, count, "strings")
         if count > reader.left:
-            raise reader.error("strings go beyond the end")
+            raise reader.error("strings extend past the end of the data")
         reader.spend(count * 5 * _ROW_BYTES)
         data, lengths = read_strings(reader, count)
     reader.spend(len(data))
@@ -164,7 +164,7 @@ def _strings(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.
     elif kind.id in (Id.BIT, Id.BIGNUM):
         given = lengths if valid is None else lengths[valid]
         if not (_are_bits if kind.id is Id.BIT else _are_bignums)(data, offsets_of(given)[:-1], given):
-            raise reader.error(f"a value is no {kind.id.name}")
+            raise reader.error(f"invalid {kind.id.name} value")
     return array
 
 
@@ -191,7 +191,7 @@ def _members(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.
         chosen = numbers(tags, np.uint8)
         is_sound = both(chosen < len(kind.children) - 1, validity(tags))
         if is_sound is not None and not is_sound[... if valid is None else valid].all():
-            raise reader.error("the tag of a UNION names none of its members")
+            raise reader.error("UNION tag does not match any member")
         parts = enumerate(kind.children[1:])
         members = [tags, *(read_vector(reader, part, count, both(valid, chosen == at)) for at, part in parts)]
     else:
@@ -203,13 +203,13 @@ def _members(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.
 
 def _lists(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Array:
     size = reader.expect(104, _OF).unsigned()
-    _counted(reader, 105, count, "entries of lists")
+    _counted(reader, 105, count, "list entries")
     starts, lengths = read_entries(reader, count)
     child = read_vector(reader.expect(106, _OF), kind.child, size)
     is_used = both(lengths > 0, valid)
     starts, lengths = starts * is_used, lengths * is_used
     if ((lengths > size) | (starts > size) | (starts + lengths > size)).any():
-        raise reader.error(f"a list goes beyond the {size} elements that there are")
+        raise reader.error(f"list extends past the {size} available elements")
     starts, lengths = starts.astype(np.int64), lengths.astype(np.int64)
     offsets = offsets_of(lengths)
     total = int(offsets[-1])

@@ -85,7 +85,7 @@ def read_strings(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
         at = len(data) + 1
     reader.at = first
     if at > len(data):
-        raise reader.error("strings go beyond the end")
+        raise reader.error("strings extend past the end of the data")
     written = np.frombuffer(reader.take(at - first), np.uint8)
     bounds = np.array([*starts, at], np.int64) - first
     more = np.array(longer, np.int64) - first
@@ -124,7 +124,7 @@ def read_entries(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
             lengths = _numbers_in(window, offset_last + 3, length_last)
             reader.take(int(bounds[-1]))
             return offsets, lengths
-    raise reader.error(f"expected {count} entries of lists, each with the fields 100 and 101")
+    raise reader.error(f"expected {count} list entries, each with the fields 100 and 101")
 
 
 def _stands_at(window: Numbers, places: Numbers, mark: bytes) -> bool:

@@ -104,7 +104,7 @@ class Reader:
         self._spare_bytes -= size_bytes
         if self._spare_bytes < 0:
             raise OperationalError(
-                f"the values of a chunk, or of all in a Quack message, take more than {MAX_DECODED_BYTES >> 20} MiB",
+                f"decoded values of a chunk or Quack message exceed {MAX_DECODED_BYTES >> 20} MiB",
                 sqlstate="54000",
                 hint="Insert fewer rows at a time.",
             )
@@ -166,13 +166,13 @@ class Reader:
             if byte < 0x80:
                 self.at += bits // 7
                 return value, bits
-        raise self.error("a number does not end")
+        raise self.error("unterminated number")
 
     def boolean(self) -> bool:
         """A boolean, or whether an object is there that might be missing."""
         (byte,) = self.take(1)
         if byte > 1:
-            raise self.error(f"a boolean is {byte}")
+            raise self.error(f"invalid boolean value {byte}")
         return byte == 1
 
     def take(self, count: int) -> memoryview:

@@ -79,14 +79,14 @@ def _details(kind: LogicalType, info: _Info) -> bytes:
 def read_type(reader: Reader, depth: int = 0) -> LogicalType:
     """The type that comes next. depth: in how many it stands. Raises errors.Error."""
     if depth > MAX_NESTING:
-        raise reader.error(f"a type is nested more than {MAX_NESTING} times")
+        raise reader.error(f"type is nested more than {MAX_NESTING} levels deep")
     reader.spend(_TYPE_BYTES)
     number = reader.expect(100, "a type").unsigned()
     try:
         kind = LogicalType(Id.VARCHAR if number == _CHAR else Id(number))
     except ValueError:
         raise NotSupportedError(
-            f"values of DuckDB's type number {number} cannot be taken by Quack",
+            f"cannot receive values of DuckDB type number {number} over Quack",
             hint="Cast them to another type, such as VARCHAR.",
         ) from None
     if reader.has(101) and reader.boolean():
@@ -95,7 +95,7 @@ def read_type(reader: Reader, depth: int = 0) -> LogicalType:
         raise reader.error(f"a type {kind.id.name} has no field 101")
     reader.end("a type")
     if not kind.is_sound:
-        raise reader.error(f"there is no such {kind.id.name}")
+        raise reader.error(f"invalid {kind.id.name} type")
     return kind
 
 

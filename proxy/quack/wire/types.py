@@ -195,7 +195,7 @@ def logical_type(name: str) -> LogicalType:
     found = _of(parse_type(name))
     for kind in found.walk():
         if not kind.is_sound:
-            raise ProgrammingError(f"there is no such {kind.id.name}", sqlstate="42601")
+            raise ProgrammingError(f"invalid {kind.id.name} type", sqlstate="42601")
     return found
 
 
@@ -208,7 +208,7 @@ def _of(parsed: Type) -> LogicalType:
     match kind:
         case None:
             raise NotSupportedError(
-                f"values of type {parsed.name} cannot be sent by Quack",
+                f"cannot send values of type {parsed.name} over Quack",
                 hint="Cast them to another type, such as VARCHAR.",
             )
         case Id.DECIMAL:
@@ -243,8 +243,8 @@ def known_to(kind: LogicalType, version: int, *, is_stored: bool = False) -> Log
         return LogicalType(Id.TIMESTAMPTZ)
     if kind.id in STRUCTS and not kind.children:
         raise NotSupportedError(
-            f"DuckDB 1.5 has no {kind.id.name} without members",
-            hint="Leave the column out, or use DuckDB 2.0.",
+            f"DuckDB 1.5 does not support an empty {kind.id.name}",
+            hint="Omit the column, or use DuckDB 2.0.",
         )
     if not kind.children:
         return kind

@@ -48,8 +48,8 @@ def array_of(values: Sequence[Any], kind: LogicalType) -> pa.Array:
         return pa.nulls(len(values), arrow_type(kind))
     if kind.id in (Id.UNION, Id.VARIANT):
         raise NotSupportedError(
-            f"this statement cannot give values of type {kind.id.name} by Quack",
-            hint="Cast them to another type, or read them by a plain SELECT.",
+            f"this statement cannot return values of type {kind.id.name} over Quack",
+            hint="Cast them to another type, or read them with a plain SELECT.",
         )
     if kind.children or kind.id in (Id.STRUCT, Id.TUPLE):
         return _nested(values, kind)

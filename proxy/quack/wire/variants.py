@@ -152,7 +152,7 @@ def as_parquet(reader: Reader, members: Sequence[pa.Array], valid: Valid) -> pa.
             for at, row in enumerate(rows)
         ]
     except (IndexError, TypeError, AttributeError):  # An index leads nowhere, or to a NULL.
-        raise reader.error("the parts of a VARIANT do not fit together") from None
+        raise reader.error("the parts of a VARIANT are inconsistent") from None
     return pa.array(trees, arrow_type(VARIANT))
 
 
@@ -175,7 +175,7 @@ class _Tree:
 
     def _node(self, index: int, depth: int) -> bytes:
         if depth > _MAX_NESTING:
-            raise malformed(f"a VARIANT is nested more than {_MAX_NESTING} times")
+            raise malformed(f"VARIANT is nested more than {_MAX_NESTING} levels deep")
         kind, data = self._nodes[index]["type_id"], Reader(self._data)
         data.take(self._nodes[index]["byte_offset"])
         # Nodes may be each other's children in any way: each is paid for whenever it is written.
@@ -192,7 +192,7 @@ class _Tree:
             named = {self._keys[child["keys_index"]]: child for child in children}
             self._message.spend(sum(len(self._keys[child["keys_index"]]) for child in children))
             if len(named) != count:
-                raise malformed("an object in a VARIANT has a key twice")
+                raise malformed("an object in a VARIANT has a duplicate key")
             children = [named[key] for key in sorted(named)]
         values = [self._node(child["values_index"], depth + 1) for child in children]
         keys = [child["keys_index"] for child in children] if kind == _OBJECT else []
@@ -226,11 +226,11 @@ def _primitive(kind: int, data: Reader) -> bytes:
         if not -(2**63) <= number < 2**63:
             raise _refused("of more than 64 bits")
         return bytes([_P_INT64 << 2]) + number.to_bytes(8, "little", signed=True)
-    raise _refused(f"of DuckDB's kind {kind}, such as an INTERVAL or a BIT,")
+    raise _refused(f"of DuckDB kind {kind} (such as INTERVAL or BIT)")
 
 
 def _refused(what: str) -> NotSupportedError:
     return NotSupportedError(
-        f"a value {what} inside a VARIANT cannot be taken by Quack",
-        hint="Cast it to VARCHAR, or write it in the text of the INSERT.",
+        f"cannot receive a value {what} inside a VARIANT over Quack",
+        hint="Cast it to VARCHAR, or write it as a literal in the INSERT statement.",
     )
