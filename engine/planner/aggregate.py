@@ -45,7 +45,7 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
     for part in scope:
         if part is not None:
             if _aggregates_from_within(part, block, binder):
-                return "a subquery aggregates the rows of the query around it"
+                return "a subquery aggregates rows of the outer query"
             _collect_aggregates(part, binder, aggregates)
     groups: list[exp.Expr] = []
     if group is not None and group.args.get("all"):
@@ -57,7 +57,7 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
         if groups and not any(
             one.find(exp.Column, exp.Star, exp.Columns, exp.PositionalColumn) for one in groups
         ):
-            return "GROUP BY ALL leaves constants out"
+            return "GROUP BY ALL ignores constants"
     elif group is not None:
         groups += [_group_expression(item, block) for item in group.expressions]
     return Grouping(tuple(dict.fromkeys(groups)), tuple(dict.fromkeys(aggregates)))

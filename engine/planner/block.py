@@ -75,7 +75,7 @@ def as_block(query: Query, select: exp.Expr, binder: Binder, moving: Moving | No
         return "it reads relations that are not tables"
     own = [ref for ref in refs if ref.scope is select]
     if own and select.args.get("from_") is None:
-        return "it joins nothing"  # As sqlglot reads `SELECT 1 x JOIN t`, which DuckDB refuses.
+        return "it has a join without a FROM clause"  # As sqlglot reads `SELECT 1 x JOIN t`, which DuckDB refuses.
     sources = (
         [select.args["from_"].this, *(join.this for join in select.args.get("joins") or [])] if own else []
     )
@@ -88,9 +88,9 @@ def as_block(query: Query, select: exp.Expr, binder: Binder, moving: Moving | No
         return "it reads reference tables only"
     whole = aligned(sharded, query.conditions)
     if not whole and moving is None:
-        return "its tables are joined on other columns than their shard keys"
+        return "its tables are not joined on their shard keys"
     if whole and moving is not None and any(moving.is_here(ref.table) for ref in sharded):
-        return "its tables are where the rows are gathered"
+        return "its tables are already stored where the rows are gathered"
     trouble = function_trouble(select, binder)
     if whole:
         trouble = _join_trouble(select, own, frozenset()) or trouble
@@ -128,9 +128,9 @@ def _join_trouble(select: exp.Select, own: list[TableRef], everywhere: frozenset
             return "a FULL JOIN of sharded tables is merged at the gateway"
         keeps_left = side == "LEFT" or kind in ("SEMI", "ANTI")
         if keeps_left and right_sharded and not left_sharded:
-            return "an outer join keeps the rows of a reference table: each shard would repeat them"
+            return "an outer join preserves the rows of a reference table: each shard would duplicate them"
         if side == "RIGHT" and left_sharded and not right_sharded:
-            return "an outer join keeps the rows of a reference table: each shard would repeat them"
+            return "an outer join preserves the rows of a reference table: each shard would duplicate them"
         left_sharded = left_sharded or right_sharded
     return None
 
@@ -145,9 +145,9 @@ def function_trouble(select: exp.Select, binder: Binder) -> str | None:
             continue
         known = binder.functions().get(name)
         if known is None and isinstance(node, exp.Anonymous):
-            return f"{name} is not a function that is known to work on parts"
+            return f"{name} is not known to be safe to push down"
         if known is not None and (known.kind == "macro" or not known.consistent):
-            return f"{name} may give each shard another value"
+            return f"{name} may return a different value on each shard"
     return None
 
 

@@ -51,7 +51,7 @@ class Estimate:
 
     def lessons(self) -> list[str]:
         """What was learned of it and its parts: lines for EXPLAIN."""
-        own = f"about {self.rows:,.0f} {self.what}, not {self.guess:,.0f}"
+        own = f"about {self.rows:,.0f} {self.what}, instead of the estimated {self.guess:,.0f}"
         return [line for part in self.parts for line in part.lessons()] + [own] * _are_far(
             self.rows, self.guess
         )

@@ -21,10 +21,10 @@ NodeOf = Callable[[int], str]
 Values = dict[str, Any]
 
 TIERS = {
-    Tier.LOCAL: "Local: the gateway answers alone",
-    Tier.ROUTE: "Route: one shard answers the statement as it is",
-    Tier.SPLIT: "Split: fragments on the shards, merged at the gateway",
-    Tier.GATHER: "Gather: the statement runs at the gateway over fragments",
+    Tier.LOCAL: "Local: the statement runs on the gateway only",
+    Tier.ROUTE: "Route: the statement runs unchanged on one shard",
+    Tier.SPLIT: "Split: fragments run on the shards and are merged at the gateway",
+    Tier.GATHER: "Gather: the statement runs at the gateway on rows gathered from the shards",
 }
 
 
@@ -70,7 +70,7 @@ def explain_change(
 ) -> list[str]:
     """A change of data as lines: the shards of each table it touches. changed: what each shard did, if it was run."""
     if not routes:
-        return [f"{verb}: no sharded table is touched", *_total_lines(costs)]
+        return [f"{verb}: no sharded table is affected", *_total_lines(costs)]
     lines = [verb, *_total_lines(costs), *_table_lines(routes, "  ")]
     return lines + [
         f"  shard {_database_shard(shard)} on {node_of(shard)}: {_cost(cost)}"

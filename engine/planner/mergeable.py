@@ -64,15 +64,15 @@ _BY_STATE = frozenset(
     }
 )
 
-_STATE_IS_ROWS = "keeps every value: its parts are as large as the rows"
-_NO_STATE = "has no state that travels"
+_STATE_IS_ROWS = "keeps every value: its partial states are as large as the rows"
+_NO_STATE = "has no partial state that can be transferred"
 
 _BY_ROWS = {
     **dict.fromkeys(("list", "array_agg", "string_agg", "group_concat", "listagg", "lttb"), _STATE_IS_ROWS),
     "variant_group_object": _STATE_IS_ROWS,
     **dict.fromkeys(("bitstring_agg", "entropy", "histogram", "histogram_exact", "mode"), _NO_STATE),
     "reservoir_quantile": _NO_STATE,
-    "combine_aggr": "is what merges states",
+    "combine_aggr": "merges partial states itself",
 }
 """Why the rows come to the gateway."""
 

@@ -88,7 +88,7 @@ def dearer_than_gathering(
     if moved + answer <= gathered:
         return None
     return (
-        f"moving about {moved} bytes and answering with {answer} costs more than gathering: {gathered} bytes"
+        f"moving about {moved} bytes and returning {answer} bytes costs more than gathering {gathered} bytes"
     )
 
 
@@ -220,7 +220,7 @@ class Leavings:
                 Fragment(f"keys_of_{name}", keys, self.shards(source), (route,), route.reason),
                 self.shards(target),
                 None,
-                f"{link.text} leaves about {share:.0%} of {target.name}",
+                f"{link.text} keeps about {share:.0%} of {target.name}",
                 sent,
                 before,
             )
@@ -228,7 +228,7 @@ class Leavings:
         pieces = (*plain.fragment.pieces, *_among(link, keys, is_first=not self._filters[target]))
         parts = self._estimate(target), self._estimate(source)
         question = f"{parts[0].question} AND {link.text} {parts[1].question}"
-        what = f"rows of {target.name} with a partner in {source.name}"
+        what = f"rows of {target.name} with a match in {source.name}"
         estimate = self.moving.statistics.estimates.of(
             question, what, Counted.STREAM, plain.rows * share, parts
         )

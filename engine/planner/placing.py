@@ -54,7 +54,7 @@ def place(
     stay. trouble: why the join of the parts would not be the part of the join, for these tables everywhere.
     """
     best: Placing | None = None
-    why = "its tables are joined on other columns than their shard keys"
+    why = "its tables are not joined on their shard keys"
     for moves, everywhere, anchor in _candidates(leavings, refs, anchored):
         found = trouble(everywhere)
         if found is not None:
@@ -111,7 +111,7 @@ def _offers(
     name = _name(leavings, ref)
     allowed = leavings.moving.allowed
     if JoinStrategy.BROADCAST in allowed:
-        because = f"cheapest for {ref.name} beside {group[0].name}"
+        because = f"cheapest way to join {ref.name} with {group[0].name}"
         leaving = leavings.leaving(ref, f"rows_of_{name}", len(shards))
         offers.append(_move(name, MoveKind.BROADCAST, leaving, shards, None, because))
     columns = _key_columns(leavings, ref, group) if JoinStrategy.REPARTITION in allowed else None
@@ -194,7 +194,7 @@ def _into_buckets(leavings: Leavings, refs: Sequence[TableRef]) -> dict[TableRef
     for ref, column in columns.items():
         name = _name(leavings, ref)
         number = strategy.shard_sql([f"CAST({quote_identifier(column)} AS {kind})"])
-        because = f"{column} is what its partners are found by: equal values meet"
+        because = f"{column} is the join key: equal values go to the same shard"
         leaving = leavings.leaving(ref, f"rows_of_{name}", 1)
         moves[ref] = _move(name, MoveKind.REPARTITION, leaving, shards, number, because)
     return moves

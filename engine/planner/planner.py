@@ -91,7 +91,7 @@ def plan_query(
     analysis = analyse(text, catalog, must=moving is not None and not moving.has_views)
     if analysis is None:
         return Planned(
-            over_views(text, version, "the text is not analysed: DuckDB runs it as it is"), text, None
+            over_views(text, version, "the query is not analyzed: DuckDB runs it unchanged"), text, None
         )
     if not analysis.refs:
         if analysis.others:
@@ -106,7 +106,7 @@ def plan_query(
         )
     except RecursionError:
         return Planned(
-            over_views(text, version, "the text nests too deep: DuckDB runs it as it is"), text, None
+            over_views(text, version, "the query is too deeply nested: DuckDB runs it unchanged"), text, None
         )
     plan = replace(planned.plan, reads_more=bool(analysis.others))
     return replace(planned, plan=plan, routers=(*by_ref.values(), *planned.routers))
@@ -136,7 +136,7 @@ def _by_shard_key(
     if isinstance(analysis.root, exp.Describe):
         # It reads no row. A shard knows the keys and defaults of the columns, which a union of shards does not have.
         routes = {
-            ref: replace(route, shards=(), reason="DESCRIBE reads no row") for ref, route in routes.items()
+            ref: replace(route, shards=(), reason="DESCRIBE reads no rows") for ref, route in routes.items()
         }
     routed = _routed(routes, version)
     if routed is None:
@@ -295,5 +295,5 @@ def _shows_its_text(analysis: Analysis) -> bool:
 def _routed_reason(routes: list[TableRoute]) -> str:
     sharded = [route for route in routes if not route.table.is_reference]
     if not sharded:
-        return "only reference tables: any node can answer"
+        return "only reference tables: any node can run the query"
     return "; ".join(dict.fromkeys(route.reason for route in sharded))

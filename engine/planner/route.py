@@ -51,7 +51,7 @@ class RefRouter:
             return "reference table: one copy for all shards"
         if not self.comparisons:
             if not self.table.shard_key:
-                return "spread evenly: every shard may hold matching rows"
+                return "distributed round robin: any shard may contain matching rows"
             return f"no condition on the shard key ({', '.join(self.table.shard_key)})"
         because = " and ".join(dict.fromkeys(comparison.text for comparison, _, _ in self.comparisons))
         if len(shards) == self.table.strategy.shard_count:

@@ -98,8 +98,9 @@ def _hiding(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterat
     for node in scope.walk(prune=lambda node: node is not scope and isinstance(node, exp.Select)):
         if _takes_all(node, names - columns):
             raise NotSupportedError(
-                "rowid cannot be used beside a NATURAL JOIN, a PIVOT, a pattern of columns or a row as one value",
-                hint="Name the columns, or read rowid in a subquery of its own.",
+                "rowid cannot be used together with NATURAL JOIN, PIVOT, a column pattern or a whole-row "
+                "reference",
+                hint="List the columns explicitly, or read rowid in a separate subquery.",
             )
         if not isinstance(node, exp.Star) or isinstance(node.parent, exp.Count):
             continue

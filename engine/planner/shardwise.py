@@ -29,7 +29,7 @@ def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binde
     try:
         block = _block(number_parameters(text), parameters, catalog, binder)
     except RecursionError:
-        return "the text nests too deep"
+        return "the query is too deeply nested"
     if isinstance(block, str):
         return block
     if (why := _why_merged(block, binder)) is not None:
@@ -41,15 +41,15 @@ def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binde
 def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> Block | str:
     analysis = analyse(text, catalog)
     if analysis is None:
-        return "the text is not analysed"
+        return "the query could not be analyzed"
     if analysis.others:
-        return f"it reads what is no table of the database: {', '.join(dict.fromkeys(analysis.others))}"
+        return f"it reads relations that are not tables of the database: {', '.join(dict.fromkeys(analysis.others))}"
     if not analysis.refs:
         return "it reads no table"
     if analysis.uses_row_numbers() or analysis.tells_its_database():
-        return "it asks for what each shard would answer otherwise"
+        return "it uses values that differ between shards"
     if not binder.same_meaning(text, analysis.root.sql(dialect=DIALECT)):
-        return "the text is not understood for sure"
+        return "the query could not be parsed reliably"
     conditions = collect(analysis, binder.is_collated)
     routes = {ref: router.route(parameters) for ref, router in routers(analysis, conditions).items()}
     select = analysis.root
@@ -84,5 +84,5 @@ def _why_merged(block: Block, binder: Binder) -> str | None:
         return grouping
     is_aggregated = grouping.is_aggregated or block.select.args.get("having") is not None
     if is_aggregated and groups_stay_apart(block, grouping) is None:
-        return "it aggregates, and not by the shard key"
+        return "it aggregates without grouping by the shard key"
     return None

@@ -87,10 +87,10 @@ def push_block(
     if moving is None and _repeats_much(block, binder):
         return "each shard would read and hash the same reference tables"
     if not binder.same_meaning(text, block.select.sql(dialect=DIALECT)):
-        return "the statement cannot be written anew without changing it"
+        return "the statement cannot be rewritten without changing its meaning"
     columns = binder.describe(text)
     if columns is None:
-        return "it does not bind by itself"
+        return "it cannot be bound on its own"
     if moving is not None and (block.placing is not None or shape is Shape.ALL_ROWS):
         moved = block.placing.moved_bytes if block.placing is not None else 0
         rows = _answered_rows(block, grouping, binder)
@@ -103,7 +103,7 @@ def push_block(
             return dear
     if shape is Shape.PARTIAL_AGGREGATES:
         if moving is None and _has_many_groups(block, grouping, binder):
-            return "it has so many groups that aggregating them twice would cost more than it saves"
+            return "it has too many groups to benefit from partial aggregation"
         pushed = _push_parts(block, grouping, columns, binder)
     else:
         pushed = _push_whole(block, grouping, columns)
@@ -127,12 +127,12 @@ class Shape(Enum):
 
 def _reason(shape: Shape, apart_by: TableRef | None) -> str:
     if shape is Shape.GROUPS_APART and apart_by is not None:
-        return f"grouped by the shard key of {apart_by.name}: no group is on two shards"
+        return f"grouped by the shard key of {apart_by.name}: no group spans shards"
     if shape is Shape.PARTIAL_AGGREGATES:
-        return "each shard aggregates its rows, the parts are merged"
+        return "each shard computes partial aggregates, which are then merged"
     if shape is Shape.ALL_ROWS:
-        return "each shard joins its rows: fewer come to the gateway"
-    return "each shard sorts, cuts or makes distinct its own rows first"
+        return "each shard joins its own rows, so fewer are sent to the gateway"
+    return "each shard sorts, limits or deduplicates its own rows first"
 
 
 def _shape_of(block: Block, grouping: Grouping, moving: Moving | None) -> Shape | str:
@@ -148,14 +148,14 @@ def _shape_of(block: Block, grouping: Grouping, moving: Moving | None) -> Shape 
             return "DISTINCT of aggregates is merged at the gateway"
         return not_mergeable(grouping) or Shape.PARTIAL_AGGREGATES
     if select.args.get("having") is not None:
-        return "HAVING without aggregates makes one row of all"
+        return "HAVING without aggregates treats all rows as one group"
     if distinct is not None:
         return Shape.TOP_ROWS
     if select.args.get("limit") is not None:
         return Shape.TOP_ROWS
     if moving is not None and len(block.own_refs) > 1:
         return Shape.ALL_ROWS
-    return "every row of the shards is part of the answer: there is nothing to do before they meet"
+    return "all rows are part of the result: there is nothing to push down"
 
 
 Pushed = tuple[tuple[Piece, ...], str, str, tuple[tuple[str, str], ...]]
@@ -167,7 +167,7 @@ def _push_parts(block: Block, grouping: Grouping, columns: Sequence[Column], bin
     select = block.select
     steps = _two_steps(block, grouping, binder)
     if steps is None:
-        return "the types of the aggregates cannot be told"
+        return "the types of the aggregates cannot be determined"
     key, value = _unused("g", select), _unused("a", select)
     names: dict[exp.Expr, exp.Expr] = {}
     projections: list[Piece] = []
@@ -303,7 +303,7 @@ def _merge_of_parts(
         if clause is None:
             continue
         if renamed is None:
-            return f"{clause.key.upper()} uses a name that may mean a column or a result"
+            return f"{clause.key.upper()} uses a name that could be an input or an output column"
         if _leftover(renamed, aliases):
             return f"{clause.key.upper()} uses a column that is neither grouped nor aggregated"
         after += f" {renamed.sql(dialect=DIALECT).strip()}"
@@ -324,7 +324,7 @@ def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> 
     ]
     keys = _order_keys(select, columns)
     if keys is None or (distinct and any(isinstance(key, exp.Expr) for key, _ in keys)):
-        return "ORDER BY uses what is not among the result columns"
+        return "ORDER BY uses an expression that is not in the select list"
     sorting: list[tuple[int, str]] = []
     for key, item in keys:
         if isinstance(key, int):

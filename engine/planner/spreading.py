@@ -31,7 +31,7 @@ def why_small(read: int, threads: int = 1) -> str | None:
     """
     if read >= LEAST_BYTES * threads:
         return None
-    return f"it reads about {read >> 20} MB, of which others would take too little"
+    return f"it reads about {read >> 20} MB, too little to benefit from other nodes"
 
 
 def travels(plan: Plan) -> bool:

@@ -41,13 +41,13 @@ def _databases(context: Context, tag: str) -> Databases:
     gateway = context.gateway
     if gateway.cluster is not None:
         raise NotSupportedError(
-            f"{tag} is not supported in a cluster, which has one database",
-            hint="Use a schema, or a server of its own for tests: duckraft serve",
+            f"{tag} is not supported in a cluster, which has a single database",
+            hint="Use a schema, or start a separate test server with duckraft serve.",
         )
     if gateway.databases is None:
         raise NotSupportedError(
-            f"{tag} is for a database that is served; this one is embedded in a program",
-            hint="Open another directory, or start a server: duckraft serve PATH",
+            f"{tag} is not supported in an embedded database",
+            hint="Open another directory, or start a server with duckraft serve PATH.",
         )
     return gateway.databases
 
@@ -68,7 +68,7 @@ def _create(context: Context, databases: Databases, statement: CreateDatabase, w
                 raise ProgrammingError(
                     f'must be member of role "{role.name}"',
                     sqlstate="42501",
-                    hint="A superuser may make a database for another role, or with the name of one.",
+                    hint="Only a superuser can create a database that is owned by or named after another role.",
                 )
     databases.create(statement.name, owner, statement.template, _of_owner(who, statement.template))
 
@@ -79,7 +79,9 @@ def _drop(context: Context, databases: Databases, statement: DropDatabase, who: 
         return
     if statement.name.lower() == context.gateway.name.lower():
         raise ProgrammingError(
-            "cannot drop the currently open database", sqlstate="55006", hint="Connect to another one."
+            "cannot drop the currently open database",
+            sqlstate="55006",
+            hint="Connect to another database first.",
         )
     databases.drop(statement.name, _of_owner(who, statement.name), force=statement.force)
 
@@ -91,5 +93,7 @@ def _of_owner(who: str | None, name: str | None) -> Permit | None:
 def _check_owns(who: str, name: str, access: Access) -> None:
     if not access.owns(who, THE_DATABASE):
         raise ProgrammingError(
-            f'must be owner of database "{name}"', sqlstate="42501", hint="A superuser may do it."
+            f'must be owner of database "{name}"',
+            sqlstate="42501",
+            hint="Ask the owner or a superuser to do this.",
         )

@@ -253,17 +253,17 @@ def _numbers(sql: str) -> set[int]:
         name, position = lexeme.text[1:], lexeme.start + 1
         if not _is_number(name):
             raise ProgrammingError(
-                f"the parameter {lexeme.text} has a name",
+                f"named parameter {lexeme.text} is not supported here",
                 sqlstate="42P02",
                 position=position,
-                hint="Number the parameters: $1, $2, …",
+                hint="Use numbered parameters: $1, $2, …",
             )
         if not 0 < len(name) <= _DIGITS or not 0 < int(name) <= _MOST_PARAMETERS:
             raise ProgrammingError(
                 f"there is no parameter {lexeme.text[:20]}",
                 sqlstate="42P02",
                 position=position,
-                hint=f"They are numbered from $1 on, up to ${_MOST_PARAMETERS}.",
+                hint=f"Parameters are numbered from $1 to ${_MOST_PARAMETERS}.",
             )
         found.add(int(name))
     return found
@@ -573,4 +573,4 @@ def _target(sql: str, lexemes: list[Lexeme]) -> str:
             if behind is not None and has_alias and behind.upper not in _BEHIND_TARGET:
                 return sql[lexemes[index].start : behind.end]
             return sql[lexemes[index].start : lexemes[found[1] - 1].end]
-    raise ProgrammingError("this statement names no table to change", sqlstate="42601", position=1)
+    raise ProgrammingError("statement has no target table", sqlstate="42601", position=1)

@@ -204,9 +204,9 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
             tell_missing(context, statement, error)
         if isinstance(error, RecursionError):
             raise ProgrammingError(
-                "the statement nests too deep",
+                "statement is too deeply nested",
                 sqlstate="54001",
-                hint="Put long lists into a table, or take the statement apart.",
+                hint="Put long lists into a table, or split the statement.",
             ) from None
         if (better := administering.better(statement.written, error)) is not None:
             raise better from None
@@ -232,7 +232,7 @@ def _check_is_ours(context: Context, statement: Statement) -> None:
     Its transaction would have two sessions in each of them, and neither would see what the other has written.
     """
     if statement.kind is not StatementKind.TRANSACTION and _is_for_groups(context, statement):
-        raise OperationalError(_GONE_TO_GROUPS, sqlstate="55000", hint="Send it again.", retryable=True)
+        raise OperationalError(_GONE_TO_GROUPS, sqlstate="55000", hint="Retry the statement.", retryable=True)
 
 
 def _run_anywhere(context: Context, statement: Statement, parameters: Parameters) -> Result:

@@ -112,7 +112,7 @@ def _check_is_classified(name: str) -> None:
     """Refuse a setting of DuckDB itself that is not known to be safe. Those of extensions pass."""
     if name in REFUSED:
         raise NotSupportedError(
-            f'"{name}" cannot be set: {REFUSED[name]}', hint="Use DuckDB itself to test it."
+            f'cannot set "{name}": {REFUSED[name]}', hint="Use standalone DuckDB to test this setting."
         )
     if name in NEUTRAL or name in SESSION_ONLY:
         return
@@ -120,7 +120,8 @@ def _check_is_classified(name: str) -> None:
     with closing(duck.open_instance(threads=1)) as without_extensions:
         if duck.rows(without_extensions, listed, [name]):
             raise NotSupportedError(
-                f'"{name}" cannot be set: this duckraft does not know how it affects the log and the shard files',
+                f'cannot set "{name}": its effect on the WAL and the shard files is unknown to this version '
+                "of duckraft",
                 hint="Upgrade duckraft.",
             )
 
@@ -129,8 +130,8 @@ def _for_session(sql: str, lexemes: list[Lexeme], name: str) -> str:
     """The statement with the scope SESSION: without one, DuckDB gives some settings to the whole instance."""
     if lexemes[1].upper == "GLOBAL":
         raise NotSupportedError(
-            f'"{name}" belongs to a session: as a global setting it would affect how the log is replayed',
-            hint=f"SET {name} = … in each session.",
+            f'cannot set "{name}" globally because it would affect WAL replay',
+            hint=f"Use SET {name} = … in each session.",
             position=lexemes[1].start + 1,
         )
     if lexemes[1].upper in _SCOPES:
@@ -158,13 +159,13 @@ def _check_is_harmless(name: str, value: str, *, is_plain: bool) -> None:
     """is_plain: whether the value stands in the statement as it is, and is no expression."""
     if name == "default_collation" and value not in _BY_BYTES:
         raise NotSupportedError(
-            "the default collation cannot be changed: rows are placed by the bytes of their keys",
-            hint="Give single columns or expressions a COLLATE.",
+            "cannot change the default collation because shard keys are compared bytewise",
+            hint="Use COLLATE on individual columns or expressions.",
         )
     if name == "disabled_filesystems" and ("localfilesystem" in value or "\\" in value or not is_plain):
         raise NotSupportedError(
-            "the local file system cannot be disabled: the shards are files",
-            hint="SET enable_external_access = false leaves only the files of this database.",
+            "cannot disable the local file system because shards are stored in files",
+            hint="Use SET enable_external_access = false to allow access only to this database's files.",
         )
 
 
@@ -177,7 +178,7 @@ def _keep_access_to_shards(gateway: Gateway, connection: duck.Connection) -> Non
         return
     if not temp_directory:
         raise OperationalError(
-            "external access cannot be changed without a temp_directory: replaying the log needs temporary files",
+            "cannot change external access without a temp_directory because WAL replay needs temporary files",
             sqlstate="55000",
             hint="RESET temp_directory first.",
         )

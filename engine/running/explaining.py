@@ -70,7 +70,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
     body = sql[parts.body_start :]
     inner = Statement(body)
     if inner.kind is StatementKind.EMPTY:
-        raise ProgrammingError("EXPLAIN needs a statement", sqlstate="42601", position=len(sql) + 1)
+        raise ProgrammingError("EXPLAIN requires a statement", sqlstate="42601", position=len(sql) + 1)
     if parts.format == AS_SQL:
         return _explain_as_sql(context, sql, parameters)
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
@@ -83,8 +83,8 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
         with part_of_statement(parts.body_start):
             return _explain_other(context, inner, parameters, parts)
     raise NotSupportedError(
-        f"EXPLAIN does not take {inner.kind.value.upper()}",
-        hint="It takes queries, changes of rows and of definitions, COPY and settings.",
+        f"EXPLAIN is not supported for {inner.kind.value.upper()}",
+        hint="EXPLAIN supports queries, DML, DDL, COPY and settings.",
         position=parts.body_start + 1,
     )
 
@@ -92,7 +92,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
 def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Result:
     """DuckDB's own answer. It names shards, and shows what views and statistics say: not for everybody."""
     if context.client.protocol != EMBEDDED and not context.gateway.access.may_everything(context.client):
-        raise ProgrammingError("permission denied: EXPLAIN (SQL) is for superusers", sqlstate="42501")
+        raise ProgrammingError("permission denied: only superusers can run EXPLAIN (SQL)", sqlstate="42501")
     fill_system_tables(context.gateway, sql)
     context.gateway.transactions.show()
     return stream(context, context.connections.gateway, sql, parameters)
@@ -239,7 +239,7 @@ def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
         return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=tree)
     if parts.format == AS_SQL:
         raise NotSupportedError(
-            "EXPLAIN (SQL) does not take tables over groups", hint="Leave the option out."
+            "EXPLAIN (SQL) is not supported for distributed tables", hint="Omit the SQL option."
         )
     if parts.format != "json":
         from ..planner.drawing import drawn

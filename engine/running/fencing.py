@@ -38,8 +38,8 @@ def check(context: Context, statement: Statement) -> None:
     version, switches = catalog.version, context.switches
     if switches is not None and catalog.resharding.switch not in switches and statement.kind in _ABOUT_ROWS:
         raise SerializationError(
-            "this replica and the node that asks it do not have the same layout",
-            hint="Send the statement again.",
+            "this replica and the requesting node have different table layouts",
+            hint="Retry the statement.",
         )
     if context.catalog_version in (None, version):
         return
@@ -47,7 +47,7 @@ def check(context: Context, statement: Statement) -> None:
         ("BEGIN", "HOLD")
     )
     if begins or statement.kind in _ABOUT_ROWS:
-        raise SerializationError(_CHANGED, detail=f"{_VERSION}{version}", hint="Send the statement again.")
+        raise SerializationError(_CHANGED, detail=f"{_VERSION}{version}", hint="Retry the statement.")
 
 
 def version_told(error: Error) -> int | None:

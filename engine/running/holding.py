@@ -39,7 +39,8 @@ def refusal(message: str, detail: str | None = None) -> OperationalError:
         message,
         sqlstate=REFUSED,
         detail=detail,
-        hint="Send it again. SHOW NODES tells who is there, SET failover_timeout how long statements wait.",
+        hint="Retry the statement. SHOW NODES shows which nodes are reachable, and failover_timeout sets how long "
+        "statements wait.",
         retryable=True,
     )
 

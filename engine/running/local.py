@@ -61,9 +61,9 @@ def show_catalog(context: Context, statement: Statement, parameters: Parameters)
     gateway = context.gateway
     if shown.table and gateway.find_listed(shown.table) is None:
         raise ProgrammingError(
-            f'there is no sharded table "{".".join(shown.table)}"',
+            f'''sharded table "{".".join(shown.table)}" does not exist''',
             sqlstate="42P01",
-            hint="SHOW TABLES lists the tables.",
+            hint="Use SHOW TABLES to list the tables.",
             position=shown.table_start + 1,
         )
     query = Composed(((f"FROM {shown.relation}", None), (statement.text[start:], start)))

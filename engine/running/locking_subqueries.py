@@ -147,7 +147,7 @@ def _common_before(reader: Reader, opening: int) -> str:
     if any(reader.word(at) in CHANGES for at in range(before[-1][1])):
         raise NotSupportedError(
             "a subquery that locks rows cannot read a WITH clause that has a data-modifying statement before it",
-            hint="Send that statement first.",
+            hint="Run that statement separately first.",
         )
     return reader.text[reader.lexemes[1].start : reader.lexemes[before[-1][1] - 1].end]
 

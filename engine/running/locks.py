@@ -44,7 +44,7 @@ _MODES = {
 def lock(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """LOCK RESOURCE, UNLOCK RESOURCE, LOCK TABLE. Raises errors.Error."""
     if parameters is not None:
-        raise ProgrammingError("a lock takes no parameters", sqlstate="42P02")
+        raise ProgrammingError("lock statements take no parameters", sqlstate="42P02")
     asked = parse_lock(statement.text)
     match asked:
         case LockResource():
@@ -100,7 +100,7 @@ def lose(context: Context) -> None:
     """
     transactions = context.connections.transactions
     locks = transactions.shared.locks
-    locks.kill(transactions.session, refusal("this node is the primary no more"))
+    locks.kill(transactions.session, refusal("this node is no longer the primary"))
     if locks.held(transactions.session):
         locks.release_all(transactions.session)
         context.at_primary.has_lost_locks = True
@@ -144,7 +144,7 @@ def _lock_table(context: Context, statement: LockTable) -> None:
         raise ProgrammingError(
             "LOCK TABLE can only be used in transaction blocks",
             sqlstate="25P01",
-            hint="BEGIN first: the lock lasts to the end of the transaction.",
+            hint="Run BEGIN first. The lock is held until the end of the transaction.",
         )
     if statement.mode is not TableMode.ACCESS_SHARE:
         transactions.shared.check_takes_changes(transaction)
@@ -153,7 +153,7 @@ def _lock_table(context: Context, statement: LockTable) -> None:
         table = context.gateway.find_table(name)
         if table is None:
             raise ProgrammingError(
-                f'there is no sharded table "{".".join(name)}"', sqlstate="42P01", position=position
+                f'''sharded table "{".".join(name)}" does not exist''', sqlstate="42P01", position=position
             )
         if transactions.shared.is_standby():
             continue  # It would keep the source's commits out, and not its changes of definitions.

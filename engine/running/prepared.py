@@ -84,7 +84,7 @@ def prepare(context: Context, sql: str) -> Result:
         if len(lexemes) > 2 and lexemes[2].text == "(":
             raise NotSupportedError("TypeList for prepared statement has not been implemented.")
         raise ProgrammingError(
-            "PREPARE needs a name, AS and a statement", sqlstate="42601", position=len(sql) + 1
+            "PREPARE requires a name, AS and a statement", sqlstate="42601", position=len(sql) + 1
         )
     start = lexemes[3].start
     body = sql[start:]
@@ -138,7 +138,7 @@ def bind(
         raise ProgrammingError(
             f'Prepared statement "{name}" does not exist',
             sqlstate="26000",
-            hint=f"PREPARE {name or 'name'} AS … first, in this session.",
+            hint=f"Run PREPARE {name or 'name'} AS … in this session first.",
         )
     plain = _plain_values(lexemes[2:]) if parameters is None else None
     if plain is not None and prepared.parameters == tuple(str(number) for number in range(1, len(plain) + 1)):
@@ -221,7 +221,9 @@ def deallocate(context: Context, sql: str) -> Result:
     """DEALLOCATE [PREPARE] name; ALL forgets every one. A name that is not there is none to forget, as in DuckDB."""
     lexemes = [lexeme for lexeme in significant(sql)[1:] if lexeme.upper != "PREPARE"]
     if len(lexemes) != 1:
-        raise ProgrammingError("DEALLOCATE needs one name", sqlstate="42601", position=len(sql) + 1)
+        raise ProgrammingError(
+            "DEALLOCATE requires exactly one name", sqlstate="42601", position=len(sql) + 1
+        )
     if lexemes[0].upper == "ALL":
         context.prepared = {}
     else:

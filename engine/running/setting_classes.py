@@ -86,13 +86,13 @@ SESSION_ONLY = words(
 )
 """Passed to the session's connections only. For the instance they would fail or reorder the node's own statements."""
 
-REFUSED = {"debug_verification_mode": "it would hold for every database in this process"}
+REFUSED = {"debug_verification_mode": "it would apply to every database in this process"}
 """By name: why."""
 
-_CHECKPOINTS = "checkpoints are written when they are due, and hold only what the shard's log has on the disk"
-_FILES = "duckraft chooses how shard files are written. For a file of your own, give ATTACH its options"
-_ARROW = "duckraft chooses the form of Arrow in which rows travel"
-_DEBUGGING = "it is for testing DuckDB, and could fail a commit or the replay of the log"
+_CHECKPOINTS = "duckraft schedules checkpoints itself, and they contain only what is durable in the WAL"
+_FILES = "duckraft controls how shard files are written; for other files, pass the options to ATTACH"
+_ARROW = "duckraft controls the Arrow format used to transfer rows"
+_DEBUGGING = "it is for testing DuckDB, and could make a commit or WAL replay fail"
 _WITHOUT_EFFECT = {
     _CHECKPOINTS: """
         auto_checkpoint_skip_wal_threshold checkpoint_on_detach checkpoint_threshold disable_checkpoint_on_shutdown
@@ -122,10 +122,10 @@ _WITHOUT_EFFECT = {
         debug_verify_statement debug_verify_stats debug_verify_vector debug_window_mode
     """,
     "the isolation level decides when a transaction takes its snapshot": "immediate_transaction_mode",
-    "it would fail the replay of the log, too": "warnings_as_errors",
-    "a name means a variable of the function that runs the statement, or a global one": "python_scan_all_frames",
-    "EXPLAIN shows one plan, that over the shards": "explain_output",
-    "an error has its SQLSTATE, hint and position as fields": "errors_as_json",
+    "it would also make WAL replay fail": "warnings_as_errors",
+    "only the calling function's local and global variables are searched": "python_scan_all_frames",
+    "EXPLAIN always shows the plan across shards": "explain_output",
+    "errors already have SQLSTATE, hint and position fields": "errors_as_json",
 }
 WITHOUT_EFFECT = {name: why for why, names in _WITHOUT_EFFECT.items() for name in names.split()}
 """Accepted with a notice, and never passed to the instance. By name: why."""

@@ -29,7 +29,7 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     """SET, RESET, USE, PRAGMA, INSTALL, LOAD."""
     sql = statement.text
     if parameters is not None:
-        raise ProgrammingError("a setting takes no parameters", sqlstate="42P02")
+        raise ProgrammingError("configuration statements take no parameters", sqlstate="42P02")
     lexemes = significant(sql)
     own = _own_name(lexemes)
     if own is not None:
@@ -117,7 +117,9 @@ def _own_name(lexemes: list[Lexeme]) -> str | None:
     name = rest[0].identifier.lower() if rest and verb in ("SET", "RESET", "PRAGMA") else ""
     if name.startswith("duckraft_") and name not in OWN:
         raise ProgrammingError(
-            f'there is no setting "{name}"', sqlstate="42704", hint=f"There are {', '.join(OWN)}."
+            f'unrecognized configuration parameter "{name}"',
+            sqlstate="42704",
+            hint=f"Valid settings are: {', '.join(OWN)}.",
         )
     return name if name in OWN else None
 
@@ -126,7 +128,9 @@ def _set_own(context: Context, lexemes: list[Lexeme], name: str) -> Result:
     verb = lexemes[0].upper
     at = next(index for index, lexeme in enumerate(lexemes) if lexeme.identifier.lower() == name)
     if not OWN[name].is_global and any(lexeme.upper in ("GLOBAL", "LOCAL") for lexeme in lexemes[1:at]):
-        raise NotSupportedError(f'"{name}" belongs to a session', hint=f"SET {name} = … in each session.")
+        raise NotSupportedError(
+            f'"{name}" can only be set for a session', hint=f"Use SET {name} = … in each session."
+        )
     default = context.initial_settings.get(name, OWN[name].default)
     keep(context, name, default if verb == "RESET" else _value(lexemes[at + 1 :], name, default))
     return Result((), verb)

@@ -46,7 +46,7 @@ class MovedError(SerializationError):
     """A table of the statement has moved, or is about to, and the statement has done nothing: it begins anew."""
 
     def __init__(self) -> None:
-        super().__init__("rows have got another place since the statement was planned")
+        super().__init__("a table was resharded after the statement was planned")
 
 
 def wait(context: Context, statement: Statement) -> int:
@@ -58,9 +58,10 @@ def wait(context: Context, statement: Statement) -> int:
             return catalog.resharding.layout
         if time.monotonic() > ends_at:
             raise OperationalError(
-                f'"{closed[0].name}" is switching to another layout, and not all of its nodes have done so yet',
+                f'table "{closed[0].name}" is switching to a new layout, and not all of its nodes have '
+                "switched yet",
                 sqlstate="55006",
-                hint="Try again when they can be reached. SHOW TASKS tells what is in the way.",
+                hint="Retry when the nodes are reachable. SHOW TASKS shows what is blocking the switch.",
                 retryable=True,
             )
         while context.gateway.catalog is catalog and time.monotonic() <= ends_at:
@@ -95,8 +96,8 @@ def check_snapshot(context: Context, statement: Statement) -> None:
     moved = [table for table in catalog.listed_tables() if table.layout > layout]
     if moved := _used(context, statement, catalog, moved):
         raise SerializationError(
-            f'the rows of "{moved[0].name}" have got another place since the transaction began',
-            hint="Run the transaction again from its beginning.",
+            f'table "{moved[0].name}" was resharded after the transaction began',
+            hint="Retry the transaction.",
         )
 
 

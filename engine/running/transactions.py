@@ -50,7 +50,7 @@ _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
 def transact(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """A statement whose kind is TRANSACTION. Raises errors.Error."""
     if parameters is not None:
-        raise ProgrammingError("a statement about transactions takes no parameters", sqlstate="42P02")
+        raise ProgrammingError("transaction control statements take no parameters", sqlstate="42P02")
     command = parse_transaction(statement.text)
     match command:
         case Begin(modes):
@@ -94,14 +94,14 @@ def _begin(context: Context, modes: Modes) -> Result:
 
 
 _NOT_COMMITTED = Notice(
-    "nothing was committed: the transaction had failed, and was rolled back",
+    "nothing was committed: the transaction had failed and was rolled back",
     sqlstate="01000",
     severity="WARNING",
 )
 
 
 _NOT_UNDONE = Notice(
-    "changes of rows in attached databases were not undone: these are no part of the transaction",
+    "writes to attached databases were not rolled back because they are not part of the transaction",
     sqlstate="01000",
     severity="WARNING",
 )
@@ -208,8 +208,8 @@ def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
     has_more = context.temporaries or context.gateway.catalog.grouped
     if transaction.isolation is Isolation.REPEATABLE_READ and has_more:
         raise NotSupportedError(
-            "savepoints are not supported at REPEATABLE READ beside temporary tables or tables over groups",
-            hint="READ COMMITTED and SERIALIZABLE have them.",
+            "savepoints are not supported at REPEATABLE READ when temporary or distributed tables exist",
+            hint="Use READ COMMITTED or SERIALIZABLE.",
         )
 
 
@@ -221,7 +221,7 @@ def _set_transaction(context: Context, modes: Modes) -> Result:
         raise ProgrammingError(
             "SET TRANSACTION must be called before any query",
             sqlstate="25001",
-            hint="Say it in BEGIN.",
+            hint="Specify the transaction mode in BEGIN.",
         )
     if modes.isolation is not None:
         transaction.isolation = modes.isolation
@@ -250,7 +250,7 @@ def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool
             raise ProgrammingError(
                 f'constraint "{name}" is not deferrable',
                 sqlstate="42809",
-                hint="Make it DEFERRABLE.",
+                hint="Declare the constraint DEFERRABLE.",
             )
     transactions = context.connections.transactions
     if transactions.explicit is not None:
@@ -266,7 +266,7 @@ def _open_transaction(context: Context, verb: str) -> Transaction:
         raise ProgrammingError(
             f"{verb}: there is no transaction in progress",
             sqlstate="25P01",
-            hint="Without BEGIN each statement is a transaction of its own.",
+            hint="Without BEGIN, each statement runs in its own transaction.",
         )
     return transaction
 
@@ -285,12 +285,16 @@ def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool
         return Result((Column("is_whole", "BOOLEAN"),), "HOLD COMMITS", rows=[(is_whole,)])
     access = context.gateway.access
     if access.has_users and not access.may_everything(context.client):
-        raise ProgrammingError("permission denied to hold commits", sqlstate="42501", hint="Superusers may.")
+        raise ProgrammingError(
+            "permission denied to run HOLD COMMITS",
+            sqlstate="42501",
+            hint="Only superusers can pause commits.",
+        )
     if transactions.explicit is not None:
         raise ProgrammingError(
             "HOLD COMMITS cannot run inside a transaction block",
             sqlstate="25001",
-            hint="It begins one. COMMIT or ROLLBACK first.",
+            hint="HOLD COMMITS starts its own transaction. COMMIT or ROLLBACK first.",
         )
     if held is None:
         context.held_commits = holds.hold(duration_s)
@@ -327,9 +331,9 @@ def _hold_snapshot(context: Context, *, is_on: bool) -> Result:
 def snapshot_under_locks() -> ProgrammingError:
     """The error for a HOLD SNAPSHOT that would move the snapshot on which locks were taken."""
     return ProgrammingError(
-        "HOLD SNAPSHOT cannot run in a REPEATABLE READ transaction that has locks",
+        "HOLD SNAPSHOT cannot run in a REPEATABLE READ transaction that holds locks",
         sqlstate="25001",
-        hint="Send it first, or use READ COMMITTED.",
+        hint="Run it before acquiring locks, or use READ COMMITTED.",
     )
 
 

@@ -85,8 +85,8 @@ def run_committed(
         if statement.kind is StatementKind.QUERY:
             raise MovedError
         raise SerializationError(
-            "a transaction has changed the definition of a table while the statement read it",
-            hint="Send it again.",
+            "a concurrent transaction altered a table while the statement was reading it",
+            hint="Retry the statement.",
         )
     return result
 
@@ -115,8 +115,8 @@ def check_seen(context: Context, transaction: Transaction, statement: Statement)
     )
     if names := _used(context, statement, (name for _, name in unseen)):
         raise SerializationError(
-            f'a transaction that this one does not see has changed "{names[0]}", or what a change of that reaches',
-            hint="Run the transaction again from its beginning.",
+            f'could not serialize access due to concurrent DDL on "{names[0]}" or a related object',
+            hint="Retry the transaction.",
         )
 
 
@@ -172,17 +172,17 @@ def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
         if own.lock_timeout_s is not None and time.monotonic() - began_at > own.lock_timeout_s:
             raise LockTimeoutError(
                 "canceling statement due to lock timeout",
-                detail="It waited for a transaction at the primary that has changed definitions.",
-                hint="Send it again, or SET lock_timeout to a longer time.",
+                detail="The statement was waiting for a transaction with uncommitted DDL on the primary.",
+                hint="Retry the statement, or increase lock_timeout.",
             )
         interruption.check()
         time.sleep(_STEP_S)
     own.definitions.wait()
     if gateway.catalog is catalog:
         raise OperationalError(
-            "it is not known whether a transaction that has changed definitions was committed",
+            "the outcome of a transaction that ran DDL is unknown",
             sqlstate="55006",
-            hint="SHOW TRANSACTIONS lists it. Opening the database again finds out.",
+            hint="SHOW TRANSACTIONS lists the transaction. Reopen the database to resolve it.",
         )
 
 
@@ -269,7 +269,7 @@ def _check_is_there(context: Context, statement: Statement, catalog: Catalog) ->
             raise ProgrammingError(
                 f"Table with name {name[-1]} does not exist!",
                 sqlstate="42P01",
-                hint="The transaction that makes it has not committed yet.",
+                hint="The transaction that creates it has not committed yet.",
             )
 
 

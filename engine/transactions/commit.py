@@ -116,12 +116,14 @@ class _Commit:
                 self._stores[number].keep_from.pop(self._transaction, None)
                 self._stores[number].checkpoint_if_due()
             return
-        failure = self._failure or OperationalError(self._resolved.reason if self._resolved else "no answer")
+        failure = self._failure or OperationalError(
+            self._resolved.reason if self._resolved else "no response"
+        )
         if outcome is Outcome.UNKNOWN:
             raise outcome_unknown(failure)
         # Whatever was not known of the log that failed: nobody has decided to commit.
         raise OperationalError(
-            f"the transaction is rolled back: {failure.message}", sqlstate=failure.sqlstate, hint=failure.hint
+            f"transaction was rolled back: {failure.message}", sqlstate=failure.sqlstate, hint=failure.hint
         )
 
     def _give_up(self) -> None:

@@ -103,5 +103,5 @@ class CommitHolds:
     def _wait_until(self, is_free: Callable[[], bool], ends_s: float) -> None:
         while not is_free():
             if (left_s := ends_s - self._clock()) <= 0:
-                raise LockTimeoutError("commits cannot be held: those that have begun take too long")
+                raise LockTimeoutError("could not pause commits: commits in progress are taking too long")
             self._changed.wait(left_s)

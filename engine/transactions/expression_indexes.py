@@ -60,7 +60,7 @@ class ExpressionIndex:
         except Error as error:
             error.position = None
             if not isinstance(error, OperationalError):
-                error.hint = f'The index "{self.name}" of "{self.table}" is on {self.keys}.'
+                error.hint = f'Index "{self.name}" of table "{self.table}" is defined on {self.keys}.'
             raise
 
     def refuses(self, connection: duck.Connection) -> bool:

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from ..errors import Error, NotShownError, OperationalError
 
-REOPEN = (
-    "Check the disk and the space on it, then open the database again: what was committed is in the logs."
-)
+REOPEN = "Check the disk and its free space, then reopen the database. Committed data is safe in the WAL."
 
 
 def behind(error: Error) -> Error:
     """The error of a commit that is in the logs, and cannot be seen before the database is opened again."""
     return NotShownError(
-        f"the change is committed, but cannot be shown: {error.message}",
+        f"the write is committed, but could not be made visible: {error.message}",
         sqlstate="53100" if error.sqlstate == "53100" else "58030",
         hint=REOPEN,
     )
@@ -21,8 +19,8 @@ def behind(error: Error) -> Error:
 def outcome_unknown(error: Error) -> Error:
     """The error of a commit of which nobody knows whether it is on the disk."""
     return OperationalError(
-        f"the disk failed while the commit was written: {error.message}",
+        f"disk failure while writing the commit: {error.message}",
         sqlstate="40003",
-        hint="Open the database again, then look whether the change is there.",
+        hint="Reopen the database, then check whether the write was committed.",
         outcome_known=False,
     )

@@ -126,8 +126,9 @@ def _lock(
             locking.shared.snapshots.is_stale(snapshot, one, value) for one in unseen
         ):
             raise SerializationError(
-                f'a transaction that this one does not see has changed what a key of "{table.name}" is about',
-                hint="Run the transaction again from its beginning.",
+                'could not serialize access due to a concurrent update that affects a key of table "'
+                f'{table.name}"',
+                hint="Retry the transaction.",
             )
         if is_new:
             transaction.locked.append((noted, value))

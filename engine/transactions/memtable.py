@@ -317,9 +317,10 @@ class Memtable:
                 self._commit(connection, count, has, last)
             except Error as error:
                 raise OperationalError(
-                    f"{shard.alias(self._number)} cannot show rows that are committed: {error.message}",
+                    f"could not make committed rows visible on {shard.alias(self._number)}: {error.message}",
                     sqlstate=error.sqlstate,
-                    hint="The log has them. Try again when there is room, or open the database again.",
+                    hint="The rows are safe in the WAL. Retry when memory or disk space is available, or reopen "
+                    "the database.",
                     retryable=True,
                 ) from None
             self._applied(last)

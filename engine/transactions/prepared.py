@@ -130,14 +130,14 @@ class PreparedTransactions:
             raise ProgrammingError(
                 f'transaction identifier "{name}" is too long',
                 sqlstate="22023",
-                hint=f"It may have {NAME_BYTES_MAX} bytes.",
+                hint=f"The maximum length is {NAME_BYTES_MAX} bytes.",
             )
         with self._guard:
             if name in self._known:
                 raise ProgrammingError(
                     f'transaction identifier "{name}" is already in use',
                     sqlstate="42710",
-                    hint="SHOW TRANSACTIONS lists those that are prepared.",
+                    hint="Use SHOW TRANSACTIONS to list prepared transactions.",
                 )
             found = self._known[name] = Prepared(name, transaction)
             return found
@@ -203,7 +203,7 @@ class PreparedTransactions:
                 raise ProgrammingError(
                     f'prepared transaction with identifier "{name}" does not exist',
                     sqlstate="42704",
-                    hint="If it did, it was committed or rolled back.",
+                    hint="It may already have been committed or rolled back.",
                 )
             if found.is_lost:
                 raise _is_changing(name)
@@ -211,14 +211,14 @@ class PreparedTransactions:
                 raise OperationalError(
                     f'prepared transaction with identifier "{name}" is busy',
                     sqlstate="55006",
-                    hint="Another session is ending it.",
+                    hint="Another session is committing it or rolling it back.",
                     retryable=True,
                 )
             if not may_end(found.head.owner):
                 raise ProgrammingError(
                     "permission denied to finish prepared transaction",
                     sqlstate="42501",
-                    hint="Who has prepared it may, and superusers.",
+                    hint="Must be superuser or the user that prepared the transaction.",
                 )
             found.is_ending = True
             head = found.head
@@ -371,9 +371,9 @@ def erase(head: Head, home: ShardWriter) -> None:
 def _is_changing(name: str) -> OperationalError:
     """That another node, or an earlier attempt, may have ended a transaction; the next primary will know."""
     return OperationalError(
-        f'what became of prepared transaction "{name}" is being found out',
+        f'the outcome of prepared transaction "{name}" is still being resolved',
         sqlstate="57P03",
-        hint="Nothing was changed. Send it again.",
+        hint="Nothing was changed. Retry the statement.",
         retryable=True,
     )
 
@@ -426,7 +426,8 @@ def _decode(body: bytes) -> Head:
     (version, *fields), _ = read_value(body, 0)
     if version != _VERSION:
         raise LogDamagedError(
-            f"there is a prepared transaction of version {version}; this program reads version {_VERSION}",
+            f"prepared transaction has format version {version}, but this version of duckraft supports "
+            f"version {_VERSION}",
             hint="Open the database with the version of duckraft that prepared it, or a later one.",
         )
     (name, transaction, owner, at, isolation, read_only), (modes, shards, locks, parts) = fields

@@ -103,6 +103,7 @@ def _decode_shards(body: bytes, start: int) -> tuple[tuple[int, ...], int]:
 
 def _malformed(what: str) -> LogDamagedError:
     return LogDamagedError(
-        f"the log holds {what}",
-        hint="Its checksum is right, so another version of duckraft may have written it. Open it with that one.",
+        f"the WAL contains {what}",
+        hint="The checksum is valid, so another version of duckraft may have written it. Open the database with "
+        "that version.",
     )

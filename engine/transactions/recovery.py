@@ -165,10 +165,10 @@ class _Replay:
                 if self._drop_indexes(effect):
                     continue
                 raise LogDamagedError(
-                    f"entry {effect.sequence} of the log of {shard.alias(self._store.number)} cannot be run again: "
+                    f"could not replay WAL record {effect.sequence} of {shard.alias(self._store.number)}: "
                     f"{failed.message}",
-                    hint="Its changes do not fit the shard's file. Restore the directory from a backup.",
-                    detail=f"With others: {error.message}",
+                    hint="The record does not match the shard file. Restore the directory from a backup.",
+                    detail=f"When replayed in a batch: {error.message}",
                 ) from None
 
     def _drop_indexes(self, effect: Apply) -> bool:
@@ -273,13 +273,15 @@ def _check_fits(number: int, log: ShardLog, applied: int) -> None:
     name = shard.alias(number)
     if applied > log.last_sequence:
         raise CatalogFileError(
-            f"the file of {name} is newer than its log: it has entry {applied}, and the log ends with "
+            f"the file of {name} is newer than its WAL: the file is at record {applied}, but the WAL ends at "
             f"{log.last_sequence}",
-            hint="A part of the directory was put back from an older copy. Restore all of it from one backup.",
+            hint="Part of the directory was restored from an older copy. Restore the whole directory from one "
+            "backup.",
         )
     if applied + 1 < log.first_sequence:
         raise CatalogFileError(
-            f"the file of {name} is older than its log: it has come to entry {applied}, and the log begins with "
-            f"{log.first_sequence}",
-            hint="A part of the directory was put back from an older copy. Restore all of it from one backup.",
+            f"the file of {name} is older than its WAL: the file is at record {applied}, but the WAL begins "
+            f"at {log.first_sequence}",
+            hint="Part of the directory was restored from an older copy. Restore the whole directory from one "
+            "backup.",
         )

@@ -121,9 +121,9 @@ class ShardStore:
         """Raise OperationalError if the shard takes no more changes."""
         if self.failure is not None:
             raise OperationalError(
-                f"{shard.alias(self.number)} takes no more changes: {self.failure.message}",
+                f"{shard.alias(self.number)} no longer accepts writes: {self.failure.message}",
                 sqlstate=self.failure.sqlstate if self.failure.outcome_known else "58030",
-                hint=f"{REOPEN} Until then it can be read.",
+                hint=f"{REOPEN} Until then, the shard is read-only.",
             )
 
     def fail(self, error: Error) -> None:

@@ -158,11 +158,11 @@ class Transactions:
             while not store.checkpoint(is_urgent=True) and store.log is not None:
                 if time.monotonic() > ends_at:
                     raise OperationalError(
-                        f"cannot write a checkpoint of {alias(store.number)}: transactions are open that changed "
-                        "rows, or began before rows were changed",
+                        f"cannot checkpoint {alias(store.number)}: open transactions have uncommitted writes "
+                        "or use an older snapshot",
                         sqlstate="55006",
-                        hint="Try again when they have ended, and results are read; SHOW TRANSACTIONS lists them. "
-                        "What was committed is in the log.",
+                        hint="Retry when they have ended and open results have been read. SHOW TRANSACTIONS lists "
+                        "them. Committed data is safe in the WAL.",
                         retryable=True,
                     )
                 interruption.check()
@@ -382,8 +382,8 @@ def _parts(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple
 
 def _not_seen(table: Table) -> SerializationError:
     return SerializationError(
-        f'rows of "{table.name}" were changed by a transaction that this one does not see',
-        hint="Run the transaction again from its beginning.",
+        f'could not serialize access due to concurrent update of table "{table.name}"',
+        hint="Retry the transaction.",
     )
 
 

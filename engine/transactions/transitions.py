@@ -47,8 +47,8 @@ from .protocol import (
     Unknown,
 )
 
-_NOT_ACTIVE = "the transaction is no longer active there"
-_LOG_FAILED = "its log failed"
+_NOT_ACTIVE = "the transaction is no longer active on the shard"
+_LOG_FAILED = "its WAL write failed"
 
 
 class State(Enum):

@@ -74,8 +74,9 @@ class Locks:
             both = self._table.held(transaction).keys() & self._table.held(before).keys()
             if both:
                 raise NotSupportedError(
-                    f"the session itself has a lock, too, on {resource_text(next(iter(both)))}",
-                    hint="Give it back before PREPARE TRANSACTION, which leaves the session without the transaction's.",
+                    "cannot PREPARE while holding both session-level and transaction-level locks on "
+                    f"{resource_text(next(iter(both)))}",
+                    hint="Release the session-level lock before PREPARE TRANSACTION.",
                 )
             self._table.hand_over(transaction, session)
 
@@ -110,7 +111,7 @@ class Locks:
         elif taken and wait == "nowait":
             raise LockTimeoutError(
                 f"could not obtain a lock on {resource_text(resource)}",
-                hint="Others hold it: see SHOW LOCKS.",
+                hint="Another session holds the lock. See SHOW LOCKS.",
             )
         return not taken
 
@@ -252,8 +253,9 @@ class Locks:
             blockers = dict.fromkeys(other.owner for other in self._table.blockers(request))
         raise LockTimeoutError(
             "canceling statement due to lock timeout",
-            detail=f"It waited for {resource_text(request.resource)}, which {', '.join(blockers)} locked.",
-            hint="Send it again, or SET lock_timeout to a longer time. SHOW LOCKS says who waits for whom.",
+            detail=f"The statement was waiting for {resource_text(request.resource)}, locked by "
+            f"{', '.join(blockers)}.",
+            hint="Retry the statement, or increase lock_timeout. SHOW LOCKS shows which sessions are blocking.",
         )
 
 
@@ -265,9 +267,9 @@ def resource_text(resource: Resource) -> str:
         case (("rows", schema, table, _), key):
             return f"key ({key_text(key)}) of {schema}.{table}"
         case ("keys", schema, table):
-            return f"what foreign keys refer to in {schema}.{table}"
+            return f"referenced keys of {schema}.{table}"
         case (("keys", schema, table), (columns, *value)):
-            return f"({columns})=({key_text(tuple(value))}) of {schema}.{table}, to which foreign keys refer"
+            return f"referenced key ({columns})=({key_text(tuple(value))}) of {schema}.{table}"
         case ("unique", schema, table, name):
             return f"the values of the unique key {name} of {schema}.{table}"
         case (("unique", schema, table, name), value):
@@ -300,5 +302,6 @@ def _deadlock_error(found: Deadlock) -> DeadlockError:
     return DeadlockError(
         "deadlock detected",
         detail="\n".join(lines),
-        hint="The youngest of them gave way, which is this one: send all of it again. See SHOW DEADLOCKS.",
+        hint="This transaction was aborted because it is the youngest in the cycle. Retry the transaction. See "
+        "SHOW DEADLOCKS.",
     )

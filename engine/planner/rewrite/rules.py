@@ -54,24 +54,24 @@ _MOVING_RULES = (
     _Rule(
         aggregate_without_subquery,
         exp.Subquery,
-        "a subquery that only joins is a part of the query around it",
+        "a join-only subquery is flattened into the outer query",
     ),
 )
 """Those that gain something only where rows cost something to move."""
 
 _RULES = (
-    _Rule(share_subqueries, exp.Subquery, "a subquery that stands in the statement twice is run once"),
-    _Rule(fuse_totals, exp.Subquery, "totals of the same tables are taken in one pass"),
-    _Rule(self_joins_as_groups, exp.NEQ, "a join of a table with itself is a grouping"),
+    _Rule(share_subqueries, exp.Subquery, "a repeated subquery is run once"),
+    _Rule(fuse_totals, exp.Subquery, "aggregates over the same tables are computed in one pass"),
+    _Rule(self_joins_as_groups, exp.NEQ, "a self-join is rewritten as GROUP BY"),
     _Rule(
         correlated_as_windows,
         exp.Subquery,
-        "a correlated aggregate is taken from the rows that are joined already",
+        "a correlated aggregate is computed from the rows already joined",
     ),
-    _Rule(share_joins, exp.Join, "a join that stands in the statement twice is made once"),
+    _Rule(share_joins, exp.Join, "a repeated join is run once"),
     _Rule(exists_as_joins, exp.Exists, "EXISTS is rewritten as a semi or anti join"),
     _Rule(aggregate_before_joins, exp.Group, "rows are aggregated by the join key before they are joined"),
-    _Rule(reduce_largest, exp.Join, "the largest table is reduced by the keys of a filtered one"),
+    _Rule(reduce_largest, exp.Join, "the largest table is reduced by the join keys of a filtered table"),
 )
 
 

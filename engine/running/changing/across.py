@@ -208,10 +208,10 @@ def carry(
     if more:
         connections.notices.append(
             Notice(
-                f'rows of "{target.table.name}" were found more than once, and got the values of one match:'
-                f" {more:,} {'match' if more == 1 else 'matches'} had no effect",
+                f'some rows of "{target.table.name}" matched more than once and were updated from one match: '
+                f"{more:,} {('match' if more == 1 else 'matches')} had no effect",
                 sqlstate="01000",
-                hint="Have FROM give one row for each that is to change.",
+                hint="Ensure that FROM returns at most one row for each target row.",
                 severity="WARNING",
             )
         )
@@ -383,20 +383,21 @@ def _check_no_row_numbers(target: Target) -> None:
     names = [column.name for column in target.table.columns]
     if any(name.lower() == "rowid" for name in names):
         raise NotSupportedError(
-            f'"{target.table.name}" has a column called rowid: its rows cannot be told apart by number',
-            hint="Rename the column, or change the rows by conditions on one table and on its shard key.",
+            f'cannot identify rows of table "{target.table.name}" across shards because it has a column '
+            "named rowid",
+            hint="Rename the column, or use conditions on this table only that include its shard key.",
         )
     returned = significant(target.parts.returning.text) if target.parts.returning is not None else []
     if len(target.table.placements) > 1 and any(one.identifier.lower() == "rowid" for one in returned):
         raise NotSupportedError(
-            "RETURNING cannot give the rowid of a table with several shards",
-            hint="Have it give a key of the table.",
+            "RETURNING rowid is not supported for a table with multiple shards",
+            hint="Return a key column instead.",
         )
     for piece in _expressions(target.parts):
         if piece.offset is not None and takes_all_columns(piece.text, target.alias, names):
             raise NotSupportedError(
-                f'all columns of "{target.alias}" at once cannot be meant in a change that needs several shards',
-                hint="Name the columns.",
+                f'cannot reference all columns of "{target.alias}" at once in a cross-shard write',
+                hint="List the columns explicitly.",
                 position=piece.offset + 1,
             )
 

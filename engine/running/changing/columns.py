@@ -107,7 +107,7 @@ def column_of(table: Table, name: str) -> Column:
     raise ProgrammingError(
         f'column "{name}" of table "{table.name}" does not exist',
         sqlstate="42703",
-        hint=f"It has {', '.join(column.name for column in table.columns)}.",
+        hint=f"The columns are: {', '.join(column.name for column in table.columns)}.",
     )
 
 

@@ -56,8 +56,8 @@ def computed_conflict(
     conflict = parse_conflict(parts.tail)
     if conflict is None:
         raise NotSupportedError(
-            "this form of ON CONFLICT is not understood where no shard can resolve it alone",
-            hint="Write one column and its value at a time.",
+            "this form of ON CONFLICT is not supported when the conflict cannot be resolved on a single shard",
+            hint="Assign each column separately: SET column = value.",
         )
     return conflict
 
@@ -194,9 +194,9 @@ def _unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
     found = _unique_constraints(gateway, table)
     if len(found) != 1:
         raise ProgrammingError(
-            f'"{table.name}" has {len(found)} constraints that a row may conflict with',
+            f'ON CONFLICT is ambiguous: table "{table.name}" has {len(found)} unique constraints',
             sqlstate="42000",
-            hint="Name the columns of one behind ON CONFLICT.",
+            hint="Specify the columns of one constraint after ON CONFLICT.",
         )
     return found[0]
 

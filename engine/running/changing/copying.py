@@ -191,7 +191,7 @@ def format_of(file: str, options: Mapping[str, str]) -> str:
         kind = next((kind for ending, kind in _FORMATS_BY_ENDING.items() if bare.endswith(ending)), "csv")
     if kind not in ("csv", "json", "parquet"):
         raise NotSupportedError(
-            f'COPY FROM cannot read the format "{kind}"', hint="Use csv, parquet or json."
+            f'COPY FROM does not support format "{kind}"', hint="Use csv, parquet or json."
         )
     return kind
 

@@ -100,13 +100,13 @@ def routes_of_change(
             routes = _routes_of_rows(gateway, connections, sql, parameters)
         case StatementKind.TRUNCATE:
             return [
-                TableRoute(table, table.name, _all_shards(table), "every row goes")
+                TableRoute(table, table.name, _all_shards(table), "all rows are deleted")
                 for table in truncated_tables(gateway, sql)
             ]
         case _:
             raise NotSupportedError(
-                f"EXPLAIN does not take {statement.kind.value.upper()}",
-                hint="It takes queries, INSERT, UPDATE, DELETE, MERGE, TRUNCATE and COPY … FROM.",
+                f"EXPLAIN is not supported for {statement.kind.value.upper()}",
+                hint="EXPLAIN supports queries, INSERT, UPDATE, DELETE, MERGE, TRUNCATE and COPY … FROM.",
             )
     if not routes:
         # Not about our tables: DuckDB knows whether it could run.
@@ -124,21 +124,21 @@ def _routes_of_insert(
     if table is None:
         return []
     if table.is_reference:
-        return [TableRoute(table, table.name, (0,), "reference table: every copy gets every row")]
+        return [TableRoute(table, table.name, (0,), "reference table: every row is written to every copy")]
     if parts is not None:
         number = values_shard(gateway, table, parts, sql, parameters)
         if number is not None:
             shard = table.placements.index(number)
-            return [TableRoute(table, table.name, (shard,), "every key of the list belongs to this shard")]
-    return [TableRoute(table, table.name, _all_shards(table), "each row goes to the shard of its key")]
+            return [TableRoute(table, table.name, (shard,), "all listed keys belong to this shard")]
+    return [TableRoute(table, table.name, _all_shards(table), "each row is routed by its shard key")]
 
 
 def _all_shards(table: Table) -> tuple[int, ...]:
     return tuple(range(table.strategy.shard_count))
 
 
-_DIFFERS = "what it does could differ from one run to the next"
-_MOVES = "a row whose shard key changes moves"
+_DIFFERS = "it is not deterministic"
+_MOVES = "updating the shard key can move rows between shards"
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,8 +216,8 @@ def _elsewhere(
         if error.sqlstate == "42601" or not named or parse_change(sql) is not None:
             raise
         raise NotSupportedError(
-            f"this form of {verb} is not understood for a sharded table",
-            hint="Write one column and its value at a time.",
+            f"this form of {verb} is not supported for a sharded table",
+            hint="Assign each column separately: SET column = value.",
         ) from None
 
 
@@ -338,21 +338,21 @@ def _why_not_alone(
 ) -> str | None:
     """Why the shards cannot each make their part of a change with the user's own text; None if they can."""
     if parts.verb == "MERGE":
-        return "a MERGE is one join of all shards"
+        return "MERGE runs as one join across all shards"
     if analysis.uses_row_numbers():
-        return "it names rowid"
+        return "it references rowid"
     if gateway.catalog.sequences and (
         draws(analysis.text)
         or ("DEFAULT" in analysis.text.upper() and drawing_defaults(gateway, target.table, ()))
     ):
-        return "only the gateway can draw from a sequence"
+        return "only the gateway can allocate sequence values"
     if gateway.calls_macro(analysis.text):
         return "it calls a macro, which may read rows of other shards"
     if analysis.others:
-        return f"the shards cannot see {', '.join(dict.fromkeys(analysis.others))}"
+        return f"the shards cannot access {', '.join(dict.fromkeys(analysis.others))}"
     if target.table.is_reference:
         if not all(ref.table.is_reference for ref in analysis.refs):
-            return "reference tables do not see the rows of shards"
+            return "a write to a reference table cannot read sharded tables locally"
         return None if may_run_again(gateway, target.table, analysis.text) else _DIFFERS
     key = {name.lower() for name in target.table.shard_key}
     if any(column.lower() in key for clause in parts.clauses for column in clause.columns or ()):

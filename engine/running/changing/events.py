@@ -102,7 +102,7 @@ class Event:
         if self.name == "MERGE":
             raise NotSupportedError(
                 "MERGE INTO is not supported on tables with triggers",
-                hint="Write an UPDATE, an INSERT and a DELETE, in one transaction.",
+                hint="Use separate UPDATE, INSERT and DELETE statements in one transaction.",
             )
         parts = parse_insert(self.head) if self.name == "INSERT" else None
         if self.triggers[0].parts.for_each_row:
@@ -120,11 +120,11 @@ class Event:
         elif self.passes_rows and parts is not None and parts.resolves and not parts.ignores:
             raise NotSupportedError(
                 "ON CONFLICT DO UPDATE is not yet supported with REFERENCING NEW TABLE AS triggers",
-                hint="Write an UPDATE and an INSERT, in one transaction.",
+                hint="Use separate UPDATE and INSERT statements in one transaction.",
             )
 
 
-_BY_STATEMENT = "Have the trigger fire FOR EACH STATEMENT, REFERENCING the rows."
+_BY_STATEMENT = "Use a FOR EACH STATEMENT trigger with a REFERENCING clause."
 
 
 def has_triggers(gateway: Gateway, statement: Statement) -> bool:

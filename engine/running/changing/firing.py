@@ -56,8 +56,8 @@ def run_within(
     """Run the changes in a statement's WITH, and then the rest of it by `run`. Raises errors.Error."""
     if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
         raise NotSupportedError(
-            "EXPLAIN does not take a statement with changes in its WITH",
-            hint="Explain each of them by itself.",
+            "EXPLAIN is not supported for a statement with a data-modifying WITH clause",
+            hint="Run EXPLAIN on each statement separately.",
         )
     if hides(context, statement.text):  # The steps are planned by the names of the database's tables.
         raise unclear()
@@ -113,7 +113,7 @@ class _Steps:
         if not all(one.is_at_top for one in changes_within(text)):
             raise ProgrammingError(
                 "WITH clause containing a data-modifying statement must be at the top level",
-                hint="Begin the statement with that WITH.",
+                hint="Move the WITH clause to the beginning of the statement.",
             )
         computed: set[str] = set()
         while found := changes_within(text):
@@ -169,7 +169,9 @@ class _Steps:
         is_back = any(one.table[1:] == event.table.key for one in self.chain)
         if not is_back or not event.triggers or any(one in self.chain for one in event.triggers):
             return event
-        told = f"{event.triggers[0]} is not fired: a trigger of the same table has led to this change"
+        told = (
+            f"{event.triggers[0]} was not fired because this write was caused by a trigger on the same table"
+        )
         self.context.notices.append(Notice(told, sqlstate="01000", severity="WARNING"))
         return replace(event, triggers=())
 

@@ -112,9 +112,9 @@ def no_shard(table: Table, key: Sequence[Any]) -> NoShardError:
     named = ", ".join(
         f"{name} = {sql_literal(value)}" for name, value in zip(table.shard_key, key, strict=True)
     )
-    last = "a last range MAXVALUE" if table.strategy.kind == "range" else "a DEFAULT SHARD"
+    last = "a final MAXVALUE range" if table.strategy.kind == "range" else "a DEFAULT SHARD"
     return NoShardError(
-        f'no shard of table "{table.name}" takes a row with {named}',
-        detail=f"The table is placed by {table.strategy.clause()}.",
-        hint=f"Give the table {last}, or leave the row out. Nothing was changed.",
+        f'no shard of table "{table.name}" found for row with {named}',
+        detail=f"The table is defined with {table.strategy.clause()}.",
+        hint=f"Add {last} to the table, or omit the row. No rows were changed.",
     )

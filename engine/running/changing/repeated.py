@@ -40,10 +40,11 @@ def tell_repeated(connections: SessionConnections, table: Table, columns: Sequen
     rows = "1 row was" if lost == 1 else f"{lost:,} rows were"
     connections.notices.append(
         Notice(
-            f'{rows} not written to "{table.name}": of several rows with one key ({key}) in a statement, the first'
-            " counts",
+            f'{rows} not written to "{table.name}": only the first row is used when a statement has '
+            f"duplicate values of key ({key})",
             sqlstate="01000",
-            hint=f"Give each key once, such as by SELECT DISTINCT ON ({key}) … ORDER BY {key}, newest DESC.",
+            hint=f"Remove the duplicates, for example with SELECT DISTINCT ON ({key}) … ORDER BY {key}, newest "
+            "DESC.",
             severity="WARNING",
         )
     )

@@ -28,7 +28,7 @@ def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
         return _insert(gateway, inserted, f"{rows} AS {row}")
     deleted = parse_change(body)
     if deleted is None:
-        raise InternalError(f"the body of {trigger} cannot be read")
+        raise InternalError(f"could not parse the body of {trigger}")
     # The row as one column, and beside it those of its columns that a bare name can mean in the body.
     own, fired = gateway.find_table(deleted.target), gateway.find_table(trigger.table[1:])
     taken = {row, *(column.name.lower() for column in own.columns)} if own else {row}

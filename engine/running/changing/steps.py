@@ -98,8 +98,9 @@ def into(
     """
     if not can_be_carried(table.columns, {}):
         raise NotSupportedError(
-            f'"{table.name}" has values that do not travel between connections, so its rows cannot be passed on',
-            hint="Make the changes by statements of their own.",
+            f'cannot pass on the modified rows of "{table.name}" because it has a column type that cannot be '
+            "transferred between connections",
+            hint="Run the writes as separate statements.",
         )
     result = run(f"{head}\nRETURNING {leaving(table.columns)}", as_arrow)
     kept = kept_table(result.fetchall(), [column.name for column in table.columns])

@@ -97,7 +97,7 @@ class WriteTargets:
                 copied = parse_copy(number_parameters(sql))
                 table = None if copied is None else self._gateway.find_table(copied.name)
             case _:
-                raise NotSupportedError(f"{kind.value.upper()} changes no rows")
+                raise NotSupportedError(f"{kind.value.upper()} does not modify rows")
         return None if table is None else _whole(table)
 
 

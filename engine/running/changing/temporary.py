@@ -111,8 +111,10 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
     if hidden:
         name = min(hidden)
         raise NotSupportedError(
-            f'"{name}" is a temporary table or view of this session, and others would see the one of the database',
-            hint=f"Write memory.{hidden[name]}.{quote_identifier(name)} for that of the database, or CREATE TEMP VIEW.",
+            f'"{name}" is a temporary table or view in this session, but other sessions would see the '
+            "permanent one",
+            hint=f"Use memory.{hidden[name]}.{quote_identifier(name)} to refer to the permanent one, or use "
+            "CREATE TEMP VIEW.",
         )
 
 
@@ -129,8 +131,8 @@ def check_leaves_tables(context: Context, statement: Statement) -> None:
     for table, text in texts:
         if any(lexeme.identifier.lower() == name.lower() for lexeme in significant(text)):
             raise NotSupportedError(
-                f'the table "{table}" calls the macro "{name}", and would call the temporary one in this session',
-                hint="Give the temporary macro another name.",
+                f'table "{table}" calls macro "{name}", which is hidden by a temporary macro in this session',
+                hint="Use a different name for the temporary macro.",
             )
 
 
@@ -187,8 +189,8 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
 def unclear() -> NotSupportedError:
     """That a statement is planned by names of which a temporary table has taken one."""
     return NotSupportedError(
-        "a temporary table of this session has the name of a table of the database in this statement",
-        hint="Give the temporary table another name: ALTER TABLE … RENAME TO …",
+        "a temporary table has the same name as a permanent table used in this statement",
+        hint="Rename the temporary table with ALTER TABLE … RENAME TO.",
     )
 
 

@@ -69,7 +69,7 @@ def apply(context: Context, name: str, sql: str, *, resets: bool) -> None:
         if not name.endswith("_on_shutdown"):  # Pragmas, which no setting shows.
             keep(context, name, None if resets else _value_of(connection, name))
     if name in WITHOUT_EFFECT and not resets:
-        context.notices.append(Notice(f'"{name}" has no effect here: {WITHOUT_EFFECT[name]}'))
+        context.notices.append(Notice(f'setting "{name}" has no effect: {WITHOUT_EFFECT[name]}'))
 
 
 @contextmanager
@@ -122,7 +122,7 @@ def check_unlocked(context: Context, name: str) -> None:
         raise DataError(
             f'Cannot change configuration option "{name}" - the configuration has been locked',
             sqlstate="22023",
-            hint="It stays so until the database is opened again.",
+            hint="The configuration stays locked until the database is reopened.",
         )
 
 

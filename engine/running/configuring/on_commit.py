@@ -28,7 +28,7 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
     is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
     if action == DELETE_ROWS and not is_postgresql:
         raise NotSupportedError(
-            "ON COMMIT DELETE ROWS is PostgreSQL's, not DuckDB's",
+            "ON COMMIT DELETE ROWS is only supported in the PostgreSQL dialect",
             hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
         )
     name = folded(object_name(sql, "TABLE")[-1])

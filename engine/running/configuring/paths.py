@@ -34,7 +34,9 @@ def set_path(context: Context, sql: str, lexemes: list[Lexeme], name: str) -> No
     names = _names(connection, sql, lexemes)
     if not is_list and len(names) != 1:
         raise ProgrammingError(
-            "the current schema is one schema", sqlstate="42601", hint="SET search_path takes a list."
+            "SET schema takes only one schema",
+            sqlstate="42601",
+            hint="Use SET search_path for a list of schemas.",
         )
     listed = duck.rows(
         connection,
@@ -101,5 +103,5 @@ def _place(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -
     raise ProgrammingError(
         f'No catalog + schema named "{".".join(name)}" found.',
         sqlstate="3F000",
-        hint="SHOW SCHEMAS lists what there is.",
+        hint="Use SHOW SCHEMAS to list the schemas.",
     )

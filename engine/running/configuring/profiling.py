@@ -141,7 +141,7 @@ def _write(
             copy = f"COPY (SELECT encode($1::VARCHAR)) TO {quote_string(output.text)} (FORMAT blob)"
             duck.execute(connection, copy, [text])
     except Error as error:
-        told = f"the profile was not written: {error.message}"
+        told = f"could not write the profile: {error.message}"
         context.notices.append(Notice(told, sqlstate="01000", severity="WARNING"))
 
 

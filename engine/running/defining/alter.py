@@ -148,8 +148,8 @@ def _rename_table(
         check_name(gateway, table.schema, name, or_replace=False)
     if keys_of(gateway.instance, table, ["FOREIGN KEY"]):
         raise NotSupportedError(
-            f'"{table.name}" has a foreign key and cannot be renamed: DuckDB would look for it under its old name',
-            hint="CREATE the table anew under the new name, fill it, then DROP the old one.",
+            f'cannot rename table "{table.name}" because DuckDB would not update its foreign key',
+            hint="Create a table with the new name, copy the rows, and drop the old table.",
         )
 
     def catalog_after(_: Writers) -> Catalog:
@@ -222,8 +222,8 @@ def check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -
     at = next((index for index in range(len(words)) if words[index : index + 2] == ["SET", "DEFAULT"]), None)
     if words[:1] != ["ALTER"] or at is None:
         raise NotSupportedError(
-            "a shard cannot draw from a sequence",
-            hint="ADD the column without it, then ALTER … SET DEFAULT nextval(…) for the rows to come.",
+            "cannot allocate sequence values for existing rows",
+            hint="Add the column without the default, then use ALTER … SET DEFAULT nextval(…) for new rows.",
         )
     start = rest[at + 1].end
     bound = Composed((("EXPLAIN SELECT (", None), (sql[start:], start), ("\n)", None)))
@@ -245,8 +245,8 @@ def _only_widens(table: Table, column: Lexeme, rest: list[Lexeme]) -> bool:
 
 def _cannot_change_key(table: Table, column: str) -> NotSupportedError:
     return NotSupportedError(
-        f'column "{column}" is the shard key of "{table.name}": changing it would move rows to other shards',
-        hint=f"ALTER TABLE {quote_identifier(table.name)} SHARD BY another column first.",
+        f'cannot alter column "{column}" because it is the shard key of table "{table.name}"',
+        hint=f"Change the shard key first with ALTER TABLE {quote_identifier(table.name)} SHARD BY.",
     )
 
 

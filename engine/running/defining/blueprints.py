@@ -80,7 +80,7 @@ def blueprint_of(connection: duck.Connection, table: Table, *, for_its_shards: b
     """
     text = text_of(connection, table)
     if text is None:
-        raise InternalError(f'"{table.name}" is in the catalog, and not on its first shard')
+        raise InternalError(f'table "{table.name}" is in the catalog but is missing on its first shard')
     columns_sql = _behind_name(text, "TABLE")
     shape: Shape = shape_on(connection, table.placements[0], table.schema, table.name)
     indexes = sorted(indexes_of(connection, table), key=lambda index: index.name)

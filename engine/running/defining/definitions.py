@@ -25,7 +25,7 @@ _MAKING = frozenset(
     {StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_SEQUENCE}
 )
 _STAYS = Notice(
-    "ROLLBACK does not undo this: attached databases are no part of the transaction",
+    "this statement cannot be rolled back because attached databases are not part of the transaction",
     sqlstate="01000",
     severity="WARNING",
 )

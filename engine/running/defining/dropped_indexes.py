@@ -41,8 +41,8 @@ def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> Non
 def warn(index: ExpressionIndex) -> None:
     """Say in the log of the program which index is gone, and why."""
     log.warning(
-        'the index "%s" of "%s" is dropped: it is on %s, which fails for a row that was committed. '
-        "The row is there; change it, then make the index again.",
+        'dropped index "%s" of table "%s" because its expression %s fails for a committed row; correct the '
+        "row, then recreate the index",
         index.name,
         index.table,
         index.keys,

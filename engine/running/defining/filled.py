@@ -66,7 +66,7 @@ def filled_column(gateway: Gateway, table: Table, rest: Sequence[Lexeme]) -> Fil
     name = rest[at].identifier
     if at + 1 < len(rest) and rest[at + 1].text == ".":
         raise NotSupportedError(
-            f"a field inside a column cannot be filled by {call.text}",
+            f"cannot fill a nested field with {call.text}",
             hint="Add the field without a DEFAULT, then UPDATE the column.",
             position=call.start + 1,
         )

@@ -31,7 +31,7 @@ def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: b
                 raise ProgrammingError(
                     f'Could not drop the table because this table is main key table of the table "{child}"',
                     sqlstate="2BP01",
-                    hint=f"DROP the table {child} first, or its foreign key.",
+                    hint=f"Drop table {child} or its foreign key first.",
                 )
 
 
@@ -60,7 +60,8 @@ def without_keys_on(
         ]
         if hit and not cascade:
             raise ProgrammingError(
-                f'cannot drop {what} of "{table.name}": the foreign key "{hit[0].name}" of "{child.name}" refers to it',
+                f'cannot drop {what} of table "{table.name}" because foreign key "{hit[0].name}" of table "'
+                f'{child.name}" references it',
                 sqlstate="2BP01",
                 hint=f"ALTER TABLE {child.name} DROP CONSTRAINT {hit[0].name} first.",
             )
@@ -83,7 +84,8 @@ def check_within_group(table: Table, clauses: Sequence[ForeignKeyClause]) -> Non
         )
         if clause.parent[-1].lower() != table.name.lower() or not stays:
             raise NotSupportedError(
-                f'a foreign key of "{table.name}" could refer to rows of other groups, which no group can check',
-                hint="Make both tables ON ALL NODES, or leave the foreign key out.",
+                f'cannot enforce a foreign key of table "{table.name}" that could reference rows in other '
+                "replication groups",
+                hint="Create both tables ON ALL NODES, or omit the foreign key.",
                 position=clause.position,
             )

@@ -96,10 +96,11 @@ def change_indexed(
 def _explained(error: Error) -> Error:
     """The error, with what the table's foreign keys must have to do with it by now."""
     if error.sqlstate == _HAS_DEPENDENTS:
-        error.hint = "Foreign keys of other tables refer to it, and DuckDB alters it only without them."
+        error.hint = "DuckDB cannot alter a table that other tables reference. Drop their foreign keys first."
     elif error.sqlstate == "23503":
         error.hint = (
-            "The table refers to itself, and DuckDB fills it only without that: DROP CONSTRAINT first."
+            "DuckDB cannot rebuild a table that references itself. Drop the foreign key with DROP CONSTRAINT "
+            "first."
         )
     return error
 

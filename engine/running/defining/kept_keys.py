@@ -125,8 +125,8 @@ def _resolved(
     parent = table if is_itself else gateway.catalog.table(schema, name)
     if parent is None and (schema.lower(), name.lower()) in gateway.catalog.grouped:
         raise NotSupportedError(
-            f'a foreign key cannot refer to "{name}", which is over groups',
-            hint="Make both tables ON ALL NODES, or leave the foreign key out.",
+            f'a foreign key cannot reference distributed table "{name}"',
+            hint="Create both tables ON ALL NODES, or omit the foreign key.",
             position=clause.position,
         )
     if parent is None:
@@ -156,7 +156,7 @@ def _resolved(
         raise ProgrammingError(
             f'there is no unique constraint matching given keys for referenced table "{parent.name}"',
             sqlstate="42830",
-            hint="Refer to its primary key, or to columns that are UNIQUE together.",
+            hint="Reference its primary key or the columns of a unique constraint.",
             position=clause.position,
         )
     names = tuple(column.name for column in columns)

@@ -40,12 +40,12 @@ def create_definition(
         raise ProgrammingError(
             f'Existing object "{name[-1]}" is a table, not a view',
             sqlstate="42809",
-            hint="DROP TABLE it first.",
+            hint="Use DROP TABLE to remove it first.",
         )
     if kind == "SCHEMA" and gateway.directory is not None and _is_nested(gateway, name):
         raise NotSupportedError(
-            "a schema inside of another is not supported: the catalog on the disk could not keep what is in it",
-            hint=f"Call it {quote_identifier('_'.join(name[-2:]))}.",
+            "nested schemas are not supported",
+            hint=f"Use the name {quote_identifier('_'.join(name[-2:]))} instead.",
         )
     if statement.is_temporary or is_elsewhere(gateway, kind, name):
         duck.execute(connections.gateway, sql, parameters)
@@ -109,10 +109,10 @@ def finish_logs(gateway: Gateway, gone: Iterable[Definition]) -> None:
         if error.sqlstate != "55006":
             raise
         raise OperationalError(
-            f'{needed[0].kind.lower()} "{needed[0].name}" may be needed after a crash for as long as somebody reads '
-            "rows that were changed since",
+            f'{needed[0].kind.lower()} "{needed[0].name}" may be needed for crash recovery while other '
+            "sessions read older row versions",
             sqlstate="55006",
-            hint="Try again when open results are read to their end, or closed; SHOW TRANSACTIONS lists them.",
+            hint="Retry after the open results have been fully read or closed. SHOW TRANSACTIONS lists them.",
             retryable=True,
         ) from error
 

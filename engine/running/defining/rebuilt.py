@@ -147,7 +147,7 @@ def _with_type(gateway: Gateway, now: Rebuilt, name: str, sql: str, rest: Sequen
         raise ProgrammingError(
             "cannot specify USING when altering the type of a generated column",
             sqlstate="42611",
-            hint="Its values are computed from its expression: leave USING out.",
+            hint="Omit USING. The values are computed from the generation expression.",
             position=rest[using].start + 1,
         )
 

@@ -57,7 +57,7 @@ def settle_definitions(gateway: Gateway) -> None:
     try:
         definitions.end()
     except Error as error:
-        log.warning("definitions that were not committed cannot be undone yet: %s", error.message)
+        log.warning("could not roll back uncommitted DDL yet: %s", error.message)
 
 
 def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:

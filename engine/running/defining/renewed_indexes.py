@@ -47,8 +47,8 @@ def indexes_renewed(
             change_shards(gateway, connections, making, lambda _: gateway.catalog.next_version())
         except Error as error:
             error.hint = (
-                f"Indexes that use {definition.name} are dropped, for they cannot be made with what it means now. "
-                "Correct it or the rows, then make them again."
+                f"Indexes that use {definition.name} were dropped because they cannot be built with its new "
+                "definition. Correct the definition or the rows, then recreate the indexes."
             )
             raise
 

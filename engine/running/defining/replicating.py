@@ -23,8 +23,8 @@ def checked_mode(gateway: Gateway, mode: str, position: int) -> str:
         return ""
     if gateway.cluster is None:
         raise NotSupportedError(
-            "REPLICATION needs a cluster of nodes; this database has one",
-            hint="Leave the clause out.",
+            "REPLICATION is only supported in a cluster",
+            hint="Omit the clause.",
             position=position,
         )
     return SETTINGS["replication_mode"].checked(mode)

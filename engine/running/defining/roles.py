@@ -56,18 +56,18 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     """Run a statement about roles. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError(
-            "statements about roles take no parameters",
+            "role statements take no parameters",
             sqlstate="42P02",
-            hint="Write the password, or its verifier, into the statement: nobody else gets to see it.",
+            hint="Write the password or its verifier as a literal. It is not shown to other users.",
         )
     change = parse_access(statement.text)
     in_transaction = context.connections.transactions.explicit is not None
     is_of_objects = isinstance(change, GrantOnTables | GrantOnNew | GrantOfAll | ChangeOwner)
     if in_transaction and not is_of_objects:
         raise NotSupportedError(
-            "roles and their rights on the system cannot be changed inside a transaction",
+            "cannot change roles or system privileges inside a transaction block",
             sqlstate="25001",
-            hint="COMMIT or ROLLBACK first: each change of roles is a transaction of its own.",
+            hint="COMMIT or ROLLBACK first. Each role statement runs in its own transaction.",
         )
     control = context.gateway.access
     if not is_of_objects:
@@ -113,9 +113,9 @@ def _check_built_in(before: Access, after: Access) -> None:
     name = BACKUP_ROLE.name
     if after.find(name) != BACKUP_ROLE and (before.find(name) or after.find(name)):
         raise ProgrammingError(
-            f'role "{name}" is built in, and cannot be changed',
+            f'cannot modify built-in role "{name}"',
             sqlstate="42939",
-            hint="GRANT BACKUP ON SYSTEM gives another role its right.",
+            hint="Use GRANT BACKUP ON SYSTEM to give its privilege to another role.",
         )
 
 
@@ -129,7 +129,7 @@ def _check_keeps_limit(before: Access, after: Access, identity: str) -> None:
         for one in (before, after)
     )
     if old is not None and (new is None or new > old):
-        raise _denied("a role cannot lift its own STATEMENT LIMIT")
+        raise _denied("a role cannot raise its own STATEMENT LIMIT")
 
 
 def _host(address: str) -> str:
@@ -160,20 +160,22 @@ def _checked(context: Context, name: str, value: str) -> str:
             raise ProgrammingError(
                 f'invalid value for "timezone": "{value}"',
                 sqlstate="22023",
-                hint="Name it as in 'Europe/Berlin'.",
+                hint="Use a time zone name such as 'Europe/Berlin'.",
             )
         return str(zones[0][0])
     if name == "client_encoding" and value.lower().replace("-", "") in ("utf8", "unicode"):
         return "UTF8"
     known = [*(setting.name for setting in OWN.values() if not setting.is_global), "timezone"]
     raise ProgrammingError(
-        f'a role cannot have a setting "{name}"', sqlstate="42704", hint=f"There are {', '.join(known)}."
+        f'setting "{name}" cannot be set for a role',
+        sqlstate="42704",
+        hint=f"Valid settings are: {', '.join(known)}.",
     )
 
 
 _FIRST_USER = (
-    "A superuser reaches files of the server's machine. So the first user is made while no server runs, by the shell on"
-    " the database's directory, or on a server that was started with --allow-files."
+    "A superuser can access files on the server. Create the first user by opening the database directory in "
+    "the shell while no server is running, or on a server started with --allow-files."
 )
 
 
@@ -220,7 +222,9 @@ class _Change:
             if statement.if_not_exists:
                 return self.access
             raise ProgrammingError(
-                f'role "{statement.name}" already exists', sqlstate="42710", hint="ALTER USER changes it."
+                f'role "{statement.name}" already exists',
+                sqlstate="42710",
+                hint="Use ALTER USER to change it.",
             )
         self._check_gives(statement.changes)
         changed = self.access.with_new_role(statement.name)
@@ -287,7 +291,7 @@ class _Change:
         changed = self.access
         for right in statement.rights:
             if self.who is not None and not self.access.may(self.who, right):
-                raise _denied(f"{right} is given only by who has it")
+                raise _denied(f"must have privilege {right} to grant or revoke it")
         for name in statement.roles:
             role = changed.role(name)
             self._check_rules(role)
@@ -317,7 +321,7 @@ class _Change:
             if self.who is not None and not self.access.owns(self.who, target):
                 raise _denied(
                     f'must be owner of "{target[2]}"',
-                    "Its owner and superusers grant what may be done with it.",
+                    "Only the owner or a superuser can grant privileges on it.",
                 )
             for name in statement.roles:
                 step = changed.with_grant if statement.gives else changed.without_grant
@@ -370,7 +374,7 @@ class _Change:
 
     def _check_manages(self) -> None:
         if self.who is not None and not self.access.may(self.who, Right.MANAGE_USERS):
-            granted = f"GRANT {Right.MANAGE_USERS} ON SYSTEM gives the right."
+            granted = f"Use GRANT {Right.MANAGE_USERS} ON SYSTEM to grant the privilege."
             raise _denied(
                 "permission denied to manage roles", granted if self.access.has_users else _FIRST_USER
             )
@@ -386,11 +390,11 @@ class _Change:
             if self.access.may(role.name, right) and not self.access.may(self.who, right)
         ]
         if of_super or more:
-            raise _denied(f'role "{role.name}" has rights that "{self.who}" has not')
+            raise _denied(f'role "{role.name}" has privileges that role "{self.who}" does not have')
 
     def _check_gives(self, changes: Mapping[str, Any]) -> None:
         if self.who is not None and changes.get("superuser"):
-            raise _denied("only superusers make superusers")
+            raise _denied("must be superuser to create superusers")
 
 
 def _role_with(role: Role, changes: Mapping[str, Any]) -> Role:
@@ -408,10 +412,10 @@ def _known(context: Context, known: frozenset[Object], kind: str, name: tuple[st
     target = (kind, schema.lower(), last.lower())
     if target not in known:
         raise ProgrammingError(
-            f'"{".".join(name)}" does not exist', sqlstate="42P01", hint="SHOW TABLES lists the tables."
+            f'"{".".join(name)}" does not exist', sqlstate="42P01", hint="Use SHOW TABLES to list the tables."
         )
     return target
 
 
-def _denied(message: str, hint: str = "A superuser may do it.") -> ProgrammingError:
+def _denied(message: str, hint: str = "Ask a superuser to do this.") -> ProgrammingError:
     return ProgrammingError(message, sqlstate="42501", hint=hint)

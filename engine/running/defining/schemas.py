@@ -33,7 +33,7 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, sql: str) -> 
             f'Cannot drop entry "{name[-1]}" because there are entries that depend on it.',
             sqlstate="2BP01",
             detail="\n".join(f'table "{table.name}" depends on schema "{name[-1]}".' for table in tables),
-            hint="DROP what is in it first, or use DROP SCHEMA … CASCADE.",
+            hint="Drop the objects in the schema first, or use DROP SCHEMA … CASCADE.",
         )
     check_is_not_parent(gateway, tables, cascade=True)
     before = gateway.catalog.version

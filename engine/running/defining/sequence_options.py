@@ -131,7 +131,7 @@ def _changed(shape: _Shape, words: Words) -> _Shape:
         raise DataError(
             f"{what} value ({value}) is not between MINVALUE ({shape.minimum}) and MAXVALUE ({shape.maximum})",
             sqlstate="22023",
-            hint="Say RESTART WITH a value between them.",
+            hint="Use RESTART WITH and a value in that range.",
         )
     return shape
 

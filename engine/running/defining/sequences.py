@@ -89,7 +89,7 @@ def alter_sequence(gateway: Gateway, connections: SessionConnections, sql: str) 
             raise ProgrammingError(
                 f'Sequence with name "{name[-1]}" does not exist!',
                 sqlstate="42P01",
-                hint="Of a temporary sequence, or one of another database, only the owner can be altered.",
+                hint="Only the owner can be changed for a temporary sequence or a sequence in another database.",
             )
     elif not words.take("OWNED", "BY"):
         change_options(gateway, connections, sequence, words)

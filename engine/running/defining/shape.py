@@ -47,7 +47,7 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
         _check_binds_anywhere(connections, columns)
     else:
         raise ProgrammingError(
-            f'table "{".".join(create.name)}" needs columns or AS and a query',
+            f'''table "{".".join(create.name)}" requires a column list or an AS query''',
             sqlstate="42601",
             hint="CREATE TABLE t (a INTEGER, …) or CREATE TABLE t AS SELECT …",
         )
@@ -75,7 +75,7 @@ def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, i
         try:
             execute(connection, Composed(((f"CREATE TEMP TABLE {_SCRATCH} ", None), columns)))
         except ProgrammingError as error:
-            error.hint = "Cast explicitly: old_implicit_casting does not hold for the expressions of a table."
+            error.hint = "Add an explicit cast. old_implicit_casting does not apply to table definitions."
             raise
 
 
@@ -143,8 +143,8 @@ def _check_draws(create: CreateTable) -> None:
             within = lexeme.upper
         elif lexeme.identifier.lower() == "nextval" and within != "DEFAULT":
             raise NotSupportedError(
-                "only the DEFAULT of a column can draw from a sequence",
-                hint="Make it an ordinary column with DEFAULT nextval(…).",
+                "sequences can only be used in the DEFAULT expression of a column",
+                hint="Use an ordinary column with DEFAULT nextval(…).",
                 position=create.columns_start + lexeme.start + 1,
             )
 
@@ -159,8 +159,8 @@ def _check_steady(create: CreateTable) -> None:
         call = unsteady_call(lexemes[index + 1 : closing])
         if call is not None:
             raise NotSupportedError(
-                f"a CHECK cannot call {call.text}: its rows must pass at any time, not only when they come",
-                hint="Put the value into a column with a DEFAULT, and check that.",
+                f"cannot call {call.text} in a CHECK constraint because its result can change",
+                hint="Store the value in a column with a DEFAULT, and check that column.",
                 position=create.columns_start + call.start + 1,
             )
 
@@ -171,9 +171,8 @@ def _check_stored(shape: Shape, strategy: Strategy, position: int) -> None:
     for column in strategy.key:
         if column.name.lower() in generated:
             raise NotSupportedError(
-                f'the generated column "{column.name}" cannot be the shard key: it is not stored, and may have another '
-                "value each time it is read",
-                hint="Shard by the columns it is made of, or make it an ordinary column with a DEFAULT.",
+                f'cannot use generated column "{column.name}" as a shard key because its value is not stored',
+                hint="Shard by the columns that it is computed from, or use an ordinary column with a DEFAULT.",
                 position=position,
             )
 
@@ -184,8 +183,8 @@ def _check_collations(create: CreateTable, shape: Shape, key: list[str]) -> None
     for name, _ in shape.collations:
         if name.lower() in folded:
             raise NotSupportedError(
-                f'shard key column "{name}" cannot have a collation: rows are placed by the bytes of their keys',
-                hint=f"Shard by another column, or have the query give {quote_identifier(name)} COLLATE C.",
+                f'shard key column "{name}" cannot have a collation because shard keys are compared bytewise',
+                hint=f"Shard by another column, or select {quote_identifier(name)} COLLATE C in the query.",
                 position=create.clause.position,
             )
     for item in items_of(significant(create.columns_sql)):
@@ -193,8 +192,8 @@ def _check_collations(create: CreateTable, shape: Shape, key: list[str]) -> None
             for lexeme in item:
                 if lexeme.upper == "COLLATE":
                     raise NotSupportedError(
-                        f'shard key column "{item[0].identifier}" cannot have a collation: '
-                        "rows are placed by the bytes of their keys",
-                        hint="Shard by another column, or put lower(…) of the text into a column of its own.",
+                        f'shard key column "{item[0].identifier}" cannot have a collation because shard keys '
+                        "are compared bytewise",
+                        hint="Shard by another column, or store lower(…) of the value in a separate column.",
                         position=create.columns_start + lexeme.start + 1,
                     )

@@ -362,7 +362,7 @@ def _create_elsewhere(
     """A temporary table, or one in a database that the user attached: DuckDB's own business, unsharded."""
     if create.clause != ShardClause(position=create.clause.position):
         raise ProgrammingError(
-            "only tables of this database are sharded, not temporary ones or those of attached databases",
+            "cannot shard temporary tables or tables in attached databases",
             sqlstate="42P16",
             position=create.clause.position,
         )

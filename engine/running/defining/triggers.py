@@ -77,7 +77,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
             raise ProgrammingError(
                 f'Trigger with name "{name}" does not exist on table "{table.name}"',
                 sqlstate="42704",
-                hint="duckdb_triggers() lists those that there are.",
+                hint="Use duckdb_triggers() to list the triggers.",
             )
     else:
         text = Definition(TRIGGER, table.schema, kept_name(name, table.name), _bare(gateway, sql))
@@ -88,7 +88,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
             raise ProgrammingError(
                 f'Trigger with name "{name}" already exists!',
                 sqlstate="42710",
-                hint="CREATE OR REPLACE TRIGGER puts another one in its place.",
+                hint="Use CREATE OR REPLACE TRIGGER to replace it.",
             )
     gateway.views.show_triggers()
     return done
@@ -108,8 +108,8 @@ def _judged(gateway: Gateway, definition: Definition) -> Definition:
         table = None if parts is None else gateway.find_table(parts.table)
         if parts is None or table is None:
             raise NotSupportedError(
-                "this form of CREATE TRIGGER is not understood",
-                hint="Write its names bare or in double quotes.",
+                "this form of CREATE TRIGGER is not supported",
+                hint="Write names unquoted or in double quotes.",
             )
         ((shown, found),) = duck.rows(connection, _MADE, [table.schema, table.name, parts.name])
     named = {(kind, schema.lower(), name.lower()) for kind, schema, name in found or ()}
@@ -135,8 +135,8 @@ def _bare(gateway: Gateway, sql: str) -> str:
 def _check_is_here(gateway: Gateway, used: Object) -> None:
     if used[0] == RELATION and gateway.find_grouped(used[1:]) is not None:
         raise NotSupportedError(
-            f'"{used[2]}" is a table over groups, which a trigger can neither be on nor use',
-            hint="Make the changes in one transaction.",
+            f'triggers cannot be defined on or use distributed table "{used[2]}"',
+            hint="Run the writes in one transaction instead.",
         )
 
 
@@ -195,7 +195,7 @@ def _check_unneeded(triggers: list[Trigger], targets: set[Object]) -> None:
     for target in sorted(targets):
         needing = [one for one in triggers if target in one.definition.needs]
         if needing:
-            raise _in_the_way("drop", target, needing, "DROP TRIGGER first, or use DROP … CASCADE.")
+            raise _in_the_way("drop", target, needing, "Drop the trigger first, or use DROP … CASCADE.")
 
 
 def _altered(trigger: Trigger, sql: str, targets: set[Object]) -> Trigger:
@@ -209,7 +209,9 @@ def _altered(trigger: Trigger, sql: str, targets: set[Object]) -> Trigger:
         has_rows = target == trigger.table and (trigger.parts.old_table or trigger.parts.new_table)
         is_needed = (has_rows or target in trigger.definition.needs) and (renames or _changes_column(words))
         if is_needed or (target == trigger.table and words[:2] == ["RENAME", "TO"]):
-            raise _in_the_way("alter", target, [trigger], "DROP TRIGGER first, and make it again afterwards.")
+            raise _in_the_way(
+                "alter", target, [trigger], "Drop the trigger first, and recreate it afterward."
+            )
     if not renames or trigger.table not in targets or len(action) < 4:
         return trigger
     old, new = action[-3].identifier, action[-1].text

@@ -126,7 +126,7 @@ def _check_steady(gateway: Gateway, table: Table, text: str) -> None:
     if (call := unsteady_call(lexemes)) is not None:
         why = f"call {call.text}"
     elif gateway.calls_macro(text):
-        why = "call a macro, which may be replaced"
+        why = "call a macro, because macros can be replaced"
     else:
         for at, lexeme in enumerate(lexemes[:-1]):
             asks_null = [one.upper for one in lexemes[at + 1 : at + 4] if one.upper != "NOT"][:2] == [
@@ -134,9 +134,9 @@ def _check_steady(gateway: Gateway, table: Table, text: str) -> None:
                 "NULL",
             ]
             if lexeme.identifier.lower() in zoned and not asks_null:
-                why = f"compute with {lexeme.text}, whose values depend on the session's time zone"
+                why = f"use {lexeme.text}, whose values depend on the session's time zone"
     if why is not None:
         raise NotSupportedError(
-            f"a unique index over shards, or a partial one, cannot {why}",
-            hint="Put the value into a column of its own, and index that.",
+            f"a cross-shard or partial unique index cannot {why}",
+            hint="Store the value in a separate column, and index that column.",
         )

@@ -82,9 +82,9 @@ def transfer(context: Context, statement: Statement, parameters: Parameters) -> 
         return _export_own(context, transaction, statement, lexemes)
     if transaction is not None and (lexemes[0].upper != "IMPORT" or context.gateway.groups is not None):
         raise NotSupportedError(
-            f"{lexemes[0].upper} cannot be used inside a transaction",
+            f"{lexemes[0].upper} cannot run inside a transaction block",
             sqlstate="25001",
-            hint="COMMIT or ROLLBACK first: it is no part of a transaction.",
+            hint="COMMIT or ROLLBACK first.",
         )
     match lexemes[0].upper:
         case "EXPORT":
@@ -116,7 +116,7 @@ def _export_own(
     """EXPORT DATABASE of what a transaction sees. It reads by other connections, as a change of definitions does."""
     if context.at_primary.transaction is not None or not transaction.isolation.sees_anew:
         raise NotSupportedError(
-            "EXPORT can be used inside a transaction only at READ COMMITTED, and on the primary",
+            "EXPORT can run inside a transaction block only at READ COMMITTED and on the primary",
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first.",
         )

@@ -80,7 +80,7 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
         return Result((), "IMPORT")
     if current.database.lower() not in ("", HOME) or current.schema.lower() != MAIN:
         raise NotSupportedError(
-            f'this export cannot be imported while "{current}" is the current schema',
+            f'cannot import this export while "{current}" is the current schema',
             hint=f"USE {HOME} first.",
         )
     loads = [(statement, loading(statement.text)) for statement in split_script(load).all_statements()]
@@ -109,13 +109,13 @@ def _make_trigger(context: Context, text: str) -> None:
     try:
         sql = json.loads(text)
     except ValueError:
-        raise DataError(f"{SCHEMA} has a trigger that cannot be read: {text}", sqlstate="22000") from None
+        raise DataError(f"could not parse a trigger in {SCHEMA}: {text}", sqlstate="22000") from None
     try:
         with trying(context):
             _run(context, sql)
     except ProgrammingError as error:
         context.notices.append(
-            Notice(f"a trigger was left out: {error.message}", sqlstate="01000", hint=sql, severity="WARNING")
+            Notice(f"skipped a trigger: {error.message}", sqlstate="01000", hint=sql, severity="WARNING")
         )
 
 
@@ -160,7 +160,7 @@ def all_or_nothing(context: Context) -> Iterator[Made]:
         with interruption.undisturbed():
             left = _drop(context, made)
         if isinstance(error, Error) and left:
-            error.detail = f"{error.detail or ''}\nWhat could not be taken away: {', '.join(left)}".strip()
+            error.detail = f"{error.detail or ''}\nCould not drop: {', '.join(left)}.".strip()
         raise
 
 
@@ -296,9 +296,9 @@ def _text(context: Context, directory: str, name: str) -> str:
     found = duck.rows(context.connections.gateway, query)
     if not found:
         raise OperationalError(
-            f'Cannot open file "{path}": there is no such file',
+            f'Cannot open file "{path}": no such file',
             sqlstate="58P01",
-            hint="Name the directory that EXPORT DATABASE wrote.",
+            hint="Specify the directory that EXPORT DATABASE wrote.",
         )
     return str(found[0][0])
 
@@ -310,8 +310,8 @@ def _named(statement: StatementText, file: str) -> Iterator[None]:
         yield
     except Error as error:
         error.detail = (
-            f"The statement of the export: {statement.text}\n"
-            f"It is in line {statement.line} of {file}. Nothing of the export was kept."
+            f"Failing statement: {statement.text}\nIt is at line {statement.line} of {file}. Nothing was "
+            "imported."
         )
         raise
 

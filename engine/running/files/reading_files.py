@@ -161,7 +161,7 @@ class _Files:
                 if found == UTF_8 and len(self._files) == 1:
                     found = OTHER  # As its later lines are.
                 if found != UTF_8:
-                    hint = "Name its encoding, as in encoding = 'windows-1252', or save the file as UTF-8."
+                    hint = "Specify the encoding, for example encoding = 'windows-1252', or save the file as UTF-8."
                     return refusal(path.name, found, hint)
         is_about_file = error.sqlstate == "58030" or (is_copy and error.sqlstate == "22023")
         if len(self._read) == 1 and is_about_file and self._read[0] not in error.message:
@@ -177,7 +177,7 @@ class _Files:
         if by_name:
             if parts.columns is not None:
                 raise ProgrammingError(
-                    "COPY has a list of columns and BY NAME, which takes them from the header",
+                    "cannot specify both a column list and BY NAME in COPY",
                     sqlstate="42601",
                 )
             return tuple(names)
@@ -187,7 +187,7 @@ class _Files:
                 raise DataError(
                     f'column name mismatch in header line field {at}: got "{found}", expected "{name}"',
                     sqlstate="22P04",
-                    hint="BY NAME in the place of HEADER MATCH fills the columns that the header names.",
+                    hint="Use BY NAME instead of HEADER MATCH to load the columns named in the header.",
                 )
         if len(names) != len(expected):
             raise DataError(
@@ -209,7 +209,7 @@ class _Files:
                 raise OperationalError(
                     f"{name} is a directory",
                     sqlstate="58030",
-                    hint=f"Name the files in it: '{name.rstrip('/')}/*.csv'.",
+                    hint=f"Specify the files in it, for example '{name.rstrip('/')}/*.csv'.",
                 )
             flawed.update((file, _is_flawed(file, codec, is_json=is_json, skips=skips)) for file in files)
         self._read += names
@@ -231,7 +231,7 @@ class _Files:
                 else:
                     copy.symlink_to(file.absolute())
             except OSError as error:
-                raise file_error(error, f"cannot make a copy of {file.name} as UTF-8") from None
+                raise file_error(error, f"could not create a UTF-8 copy of {file.name}") from None
         return [_place(root, local_name(name)) for name in names]
 
 

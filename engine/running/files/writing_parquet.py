@@ -93,6 +93,6 @@ def _notice(name: str) -> Notice:
     return Notice(
         f'column "{name}" is written as text',
         sqlstate="01000",
-        detail="Parquet would change one of its values.",
+        detail="Parquet cannot represent one of its values exactly.",
         hint="COPY … FROM reads the values back; other readers need a cast.",
     )

@@ -252,7 +252,7 @@ class AtPrimary:
         except OperationalError as error:
             if error.sqlstate[:2] != _CONNECTION_LOST:
                 raise
-            raise refusal("the primary cannot be reached", detail=error.message) from None
+            raise refusal("the primary is unreachable", detail=error.message) from None
 
     def _judging(self, run: Callable[[], T], *, is_harmless: bool = False, unknown: str = "40003") -> T:
         try:
@@ -278,7 +278,7 @@ class AtPrimary:
         if is_lost and not is_harmless:
             return unknown_outcome(error, unknown)
         interruption.check()
-        return refusal("the primary was lost before the statement had run", detail=error.message)
+        return refusal("lost the connection to the primary before the statement ran", detail=error.message)
 
     def _lose(self) -> None:
         """The session there is no more, or of no use. Raises what this one has lost with it."""
@@ -356,26 +356,26 @@ def labelled(context: Context, client: Client) -> Client:
 def transaction_lost() -> SerializationError:
     """That a transaction has gone with its primary."""
     return SerializationError(
-        "the transaction was lost: its primary is the primary no more",
-        hint="Nothing of it was committed. Run it again from its beginning.",
+        "transaction aborted: the primary has changed",
+        hint="Nothing was committed. Retry the transaction.",
     )
 
 
 def _locks_lost() -> OperationalError:
     return OperationalError(
-        "the locks of this session were lost with the primary that kept them",
+        "this session's locks were lost with the primary that held them",
         sqlstate="57P02",
-        hint="Others may have them by now. Take them again before you go on.",
+        hint="Other sessions may hold them now. Acquire them again before continuing.",
     )
 
 
 def unknown_outcome(error: Error, sqlstate: str) -> OperationalError:
     """What a client hears whose statement (40003) or COMMIT (08007) was lost on its way to a primary, or back."""
-    what = "the end of the transaction" if sqlstate == "08007" else "the statement"
+    what = "ending the transaction" if sqlstate == "08007" else "running the statement"
     return OperationalError(
-        f"the connection to the primary was lost while {what} ran: it may have been carried out, or not",
+        f"lost the connection to the primary while {what}: the outcome is unknown",
         sqlstate=sqlstate,
         detail=error.message,
-        hint="Look whether the changes are there before you send them again.",
+        hint="Check whether the changes were applied before retrying.",
         outcome_known=False,
     )

@@ -90,8 +90,8 @@ def _source(context: Context, name: str) -> Source:
     )
     if found:
         raise NotSupportedError(
-            f'"{name}" is a temporary view of this node, and the statement runs at the primary',
-            hint=f"Make a temporary table of its rows: CREATE TEMP TABLE rows AS FROM {table}.",
+            f'cannot use temporary view "{name}" in a statement that is forwarded to the primary',
+            hint=f"Copy its rows into a temporary table: CREATE TEMP TABLE rows AS FROM {table}.",
         )
     return Source(name, f"FROM temp.{table}")
 

@@ -213,7 +213,7 @@ def _run_on_primary(
             raise
         # Another has become the primary meanwhile: there the statement begins anew.
         interruption.renew()
-        raise refusal("this node is the primary no more", detail=error.message) from None
+        raise refusal("this node is no longer the primary", detail=error.message) from None
 
 
 def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) -> None:
@@ -495,13 +495,14 @@ def _check_draws_nothing(context: Context, statement: Statement) -> None:
     if statement.kind is StatementKind.PREPARED and not runs_prepared(statement.text):
         return
     raise NotSupportedError(
-        "this statement runs on a node that is not the primary, which cannot draw from sequences",
-        hint="Ask for the value before: SELECT nextval('name') works on every node.",
+        "cannot allocate sequence values in this statement on a replica",
+        hint="Fetch the value first with SELECT nextval('name'), which works on every node.",
     )
 
 
 def _cannot_read(statement: Statement) -> NotSupportedError:
     return NotSupportedError(
-        f"{statement.kind.value.upper()} cannot read tables here: the transaction's rows are at the primary",
-        hint="Do it before BEGIN, or begin the transaction READ ONLY: such a transaction runs on this node.",
+        f"{statement.kind.value.upper()} cannot read tables on this node because the transaction runs on the "
+        "primary",
+        hint="Run it before BEGIN, or use a READ ONLY transaction, which runs on this node.",
     )

@@ -61,8 +61,8 @@ def explain(
     has_target = inner.kind not in (StatementKind.QUERY, StatementKind.TRUNCATE)
     if has_target and target_of(context, inner) is None:
         raise NotSupportedError(
-            "EXPLAIN does not take a change of another table by rows of tables over groups",
-            hint="EXPLAIN its query: that runs first, as it would alone.",
+            "EXPLAIN is not supported for a write that reads distributed tables into another table",
+            hint="Run EXPLAIN on its query, which is executed first with the same plan.",
         )
     if statement.kind is StatementKind.EXPLAIN_ROUTE:
         return _explain_route(context, sessions, tables, inner, start, parameters)
@@ -139,7 +139,7 @@ def _explain_route(
     for route in routes:
         one = known.get(route.table.key)
         if one is None:
-            rows.append((route.table.name, 0, "all rows", "", "read by this database"))
+            rows.append((route.table.name, 0, "all rows", "", "read in the metadata group"))
             continue
         for number in route.shards:
             group = groups_of(one)[number]
@@ -156,25 +156,31 @@ def _routes_of_change(
     table = planned.tables[target.table.key]
     everywhere = tuple(range(len(groups_of(target))))
     if target.table.is_reference:
-        return (TableRoute(table, table.name, everywhere, "reference table: every copy gets every change"),)
+        return (TableRoute(table, table.name, everywhere, "reference table: every write goes to every copy"),)
     match statement.kind:
         case StatementKind.INSERT:
             parts = parse_insert(text)
             described = described_columns(context.gateway, target.table)
             group = None if parts is None else only_group(context, target, described, parts, text, parameters)
             if group is None:
-                return (TableRoute(table, table.name, everywhere, "each row goes to the group of its key"),)
+                return (
+                    TableRoute(
+                        table, table.name, everywhere, "each row is routed to a group by its shard key"
+                    ),
+                )
             number = groups_of(target).index(group)
-            return (TableRoute(table, table.name, (number,), "every key of the list belongs to this group"),)
+            return (TableRoute(table, table.name, (number,), "all listed keys belong to this group"),)
         case StatementKind.MERGE:
-            return (TableRoute(table, table.name, everywhere, "each row goes to the group of its key"),)
+            return (
+                TableRoute(table, table.name, everywhere, "each row is routed to a group by its shard key"),
+            )
         case StatementKind.TRUNCATE:
-            return (TableRoute(table, table.name, everywhere, "every row goes"),)
+            return (TableRoute(table, table.name, everywhere, "all rows are deleted"),)
         case StatementKind.UPDATE | StatementKind.DELETE if (analysis := analyse(text, planned)) is not None:
             found = routers(analysis, collect(analysis, context.collations.has))
             return tuple(found[ref].route(parameters) for ref in analysis.refs)
         case _:
             raise NotSupportedError(
-                f"EXPLAIN does not take this {statement.kind.value.upper()} of a table over groups",
-                hint="It takes queries, INSERT, UPDATE, DELETE and TRUNCATE.",
+                f"EXPLAIN is not supported for this {statement.kind.value.upper()} on a distributed table",
+                hint="EXPLAIN supports queries, INSERT, UPDATE, DELETE and TRUNCATE.",
             )

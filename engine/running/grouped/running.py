@@ -94,9 +94,10 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
 def _check_defines_none(context: Context, statement: Statement) -> None:
     if defines_over_groups(context, statement):
         raise NotSupportedError(
-            "on this node a transaction can define tables over groups only before it has changed or locked any",
+            "on this node, DDL on distributed tables must come before any write or lock on them in the "
+            "transaction",
             sqlstate="25001",
-            hint="Send the definition first, or connect to the primary.",
+            hint="Run the DDL first, or connect to the primary.",
         )
 
 
@@ -136,8 +137,8 @@ def run(
             raise MovedError
     if known is None and changes_within(statement.text):
         raise NotSupportedError(
-            "a statement with a change in its WITH cannot use a table over groups",
-            hint="Send the change as a statement of its own, with RETURNING, and use its rows in the next one.",
+            "a statement with a data-modifying WITH clause cannot use a distributed table",
+            hint="Run the write as a separate statement with RETURNING, and use its rows in the next statement.",
         )
     if known is None and (text := written_out(context.gateway, statement.text)) != statement.text:
         statement = statement.in_words(text)
@@ -185,8 +186,8 @@ def run(
         sessions.planned.forget()
         return context.run(written, parameters)
     raise NotSupportedError(
-        f"{statement.kind.value.upper()} does not take a table over groups yet",
-        hint="Queries, changes of rows and of definitions do.",
+        f"{statement.kind.value.upper()} is not supported for a distributed table",
+        hint="Distributed tables support queries, DML and DDL.",
     )
 
 
@@ -204,7 +205,7 @@ def _can_begin_anew(
     if has_taken_rows or not is_untouched:
         if isinstance(error, MovedError):
             sessions.roll_back()
-            raise SerializationError(error.message, hint="Run the transaction again from its beginning.")
+            raise SerializationError(error.message, hint="Retry the transaction.")
         return False
     if transaction is None:
         sessions.roll_back()
@@ -226,9 +227,9 @@ def _after_loss(context: Context, statement: Statement, error: Error) -> Error:
     if context.connections.transactions.explicit is None and statement.kind in _CHANGES:
         return unknown_outcome(error, "40003")
     return SerializationError(
-        "the connection to a group was lost, and the transaction with it",
+        "transaction aborted: lost the connection to a replication group",
         detail=error.message,
-        hint="Nothing of it was committed. Run it again from its beginning.",
+        hint="Nothing was committed. Retry the transaction.",
     )
 
 
@@ -246,9 +247,9 @@ def _define(
     if statement.object_kind == "SCHEMA":
         if significant(statement.text)[-1].upper != "CASCADE":
             raise ProgrammingError(
-                f'the schema has tables, such as "{found[0].table.name}"',
+                f'cannot drop the schema because it contains table "{found[0].table.name}"',
                 sqlstate="2BP01",
-                hint="DROP what is in it first, or use DROP SCHEMA … CASCADE.",
+                hint="Drop the objects in the schema first, or use DROP SCHEMA … CASCADE.",
             )
         tables.drop(context, statement, found)
         return run_here()

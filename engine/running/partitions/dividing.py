@@ -75,7 +75,9 @@ def divide(context: Context, sql: str, parameters: Parameters) -> Result:
     statement = Statement(context.as_meant(sql))
     if statement.kind is not StatementKind.QUERY:
         raise ProgrammingError(
-            "only a query has partitions", sqlstate="42809", hint="Rows go into a table by a sink."
+            "only a query can be read as partitions",
+            sqlstate="42809",
+            hint="Use a sink to write rows to a table.",
         )
     permission.admit(context, statement)
     name = registry.new_name()
@@ -85,9 +87,10 @@ def divide(context: Context, sql: str, parameters: Parameters) -> Result:
             why, divided = divided, _as_one(context, stack, statement, parameters)
             context.notices.append(
                 Notice(
-                    "the query is one partition, whose rows wait in a file",
-                    detail=f"The shards cannot answer it one by one: {why}.",
-                    hint="Select, filter and join by the shard key here, and leave the rest to the readers.",
+                    "the query result is a single partition, buffered in a file",
+                    detail=f"The query cannot run on each shard independently: {why}.",
+                    hint="Limit the query to projections, filters and joins on the shard key, and do the rest in "
+                    "the readers.",
                 )
             )
         is_embedded = context.client.protocol == EMBEDDED
@@ -134,10 +137,10 @@ def _sees_more(context: Context, sql: str) -> str | None:
         or takes_part(context)
         or (groups is not None and groups.begun)
     ):
-        return "its transaction has changes or a moment of its own"
+        return "its transaction has uncommitted writes or its own snapshot"
     if context.has_own_macros or context.gateway.calls_macro(sql):
-        return "it may call a macro, which no shard knows"
-    return "a temporary table hides one of the database" if temporary.hides(context, sql) else None
+        return "it may call a macro, which is not available on the shards"
+    return "a temporary table hides a permanent table" if temporary.hides(context, sql) else None
 
 
 def _attempt(
@@ -160,7 +163,7 @@ def _attempt(
         return schema, _kept(context, stack, catalog, tables, places, (sql, parameters))
     except ProgrammingError as error:  # Such as for a column whose name says which database or view it is of.
         stack.close()
-        return f"a shard does not take its text ({error.message.splitlines()[0]})"
+        return f"a shard rejected the query ({error.message.splitlines()[0]})"
 
 
 def _kept(

@@ -66,7 +66,7 @@ class Keepers:
         if len(failed) == len(self.nodes):
             raise next(iter(failed.values()))
         for node, error in failed.items():
-            log.info("node %s keeps no partitions: %s", node, error.message)
+            log.info("node %s cannot serve partitions: %s", node, error.message)
             del self.nodes[node]
 
     def _tried(self, ends_s: float, node: str) -> Error | None:
@@ -152,7 +152,7 @@ def _others(context: Context, cluster: Cluster, stack: ExitStack, count: int) ->
         except QueryCanceledError:
             raise
         except Error as error:
-            log.info("node %s keeps no partitions: %s", node.name, error.message)
+            log.info("node %s cannot serve partitions: %s", node.name, error.message)
         else:
             found[node.name] = session
     return found

@@ -65,7 +65,7 @@ def read(context: Context, ticket: Ticket) -> Result:
     """The rows of a partition. Raises errors.Error."""
     if context.wants_arrow is None:
         raise NotSupportedError(
-            "the rows of a partition come as Arrow only", hint="Read them by `connection.partitions()`."
+            "partitions can only be read in Arrow format", hint="Use `connection.partitions()` to read them."
         )
     if ticket.group:
         return _read_in_group(context, ticket)

@@ -50,9 +50,9 @@ def opening(context: Context, name: str) -> Iterator[ExitStack]:
     close(context, name)
     if len(context.partitions) >= MOST:
         raise OperationalError(
-            f"the session has {MOST} sets of partitions and sinks open",
+            f"too many open partition sets and sinks in this session (limit {MOST})",
             sqlstate="53400",
-            hint="Close those that are done with, best by a `with` block.",
+            hint="Close the ones that are no longer needed, for example by using a `with` block.",
         )
     with ExitStack() as stack:
         yield stack
@@ -86,6 +86,6 @@ def new_files(context: Context, stack: ExitStack) -> RowFiles:
     try:
         directory = Path(tempfile.mkdtemp(prefix="partitions-", dir=context.gateway.scratch.path))
     except OSError as error:
-        raise file_error(error, "cannot keep rows") from None
+        raise file_error(error, "could not buffer rows") from None
     stack.callback(shutil.rmtree, directory, ignore_errors=True)
     return RowFiles(directory.absolute())

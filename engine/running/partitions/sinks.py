@@ -86,9 +86,9 @@ def _table(context: Context, named: str) -> Table:
     found = name_at(lexemes, 0) if lexemes else None
     if found is None or found[1] != len(lexemes):
         raise ProgrammingError(
-            f"{named!r} is no name of a table",
+            f"invalid table name {named!r}",
             sqlstate="42602",
-            hint='Write it as in SQL: shop."Order Lines".',
+            hint='Use SQL syntax, for example shop."Order Lines".',
         )
     written = ".".join(map(quote_identifier, found[0]))
     name = name_of_target(context.as_meant(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
@@ -97,9 +97,9 @@ def _table(context: Context, named: str) -> Table:
     is_temporary = len(name) == 1 and folded(name[0]) in context.temporaries
     if table is None or is_temporary or gateway.is_elsewhere(name):
         raise ProgrammingError(
-            f"the database has no table {named}",
+            f"table {named} does not exist",
             sqlstate="42P01",
-            hint="A sink is for no temporary or attached table. CREATE TABLE comes first, and says how it is sharded.",
+            hint="Create the table first with CREATE TABLE. A sink cannot write to a temporary or attached table.",
         )
     return table
 

@@ -44,7 +44,7 @@ class DefinitionsChangedError(SerializationError):
 
     def __init__(self) -> None:
         super().__init__(
-            "definitions have changed while the partitions were made", hint="Ask for them again."
+            "the schema changed while the partitions were being created", hint="Request the partitions again."
         )
 
 
@@ -107,15 +107,15 @@ class Snapshots:
                 return connection
             if place in self._in_use.values():
                 raise OperationalError(
-                    f"the partition has as many readers as it takes at a time: {COPIES} at most",
+                    f"too many concurrent readers of the partition (limit {COPIES})",
                     sqlstate="55006",
-                    hint="Read it again when one of them is done.",
+                    hint="Retry when one of the readers has finished.",
                     retryable=True,
                 )
         raise OperationalError(
-            f"the snapshot of the partition is lost: {COPIES} reads of it have failed or were cancelled",
+            f"the snapshot of the partition is no longer available: {COPIES} reads failed or were canceled",
             sqlstate="55000",
-            hint="Ask for new partitions.",
+            hint="Request new partitions.",
         )
 
     def _give_back(self, connection: duck.Connection) -> None:

@@ -22,8 +22,8 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
     """Run one of them. Raises errors.Error."""
     if context.client.protocol not in (EMBEDDED, "lines"):
         raise NotSupportedError(
-            "partitions and sinks need the line protocol",
-            hint="Connect by `duckraft.connect()`, and call `partitions()` or `sink()`.",
+            "partitions and sinks require the line protocol",
+            hint="Connect with `duckraft.connect()`, and call `partitions()` or `sink()`.",
         )
     match parse_partitions(sql):
         case Verb.OF, [str(query)]:
@@ -52,9 +52,9 @@ def _keep(
 ) -> None:
     if not context.client.node:  # Only that node has looked at the rights, and at what the query is.
         raise ProgrammingError(
-            "only another node may have snapshots kept",
+            "only another node can request that snapshots be retained",
             sqlstate="42501",
-            hint="Ask for PARTITIONS OF a query.",
+            hint="Use PARTITIONS OF with a query.",
         )
     with registry.opening(context, _KEPT) as stack:
         snapshots.keep(context, stack, name, places, query, version)

@@ -73,8 +73,9 @@ def _check_calls_no_macro(checker: Checker, sql: str) -> None:
         is_called = lexeme.kind is Kind.SYMBOL or behind.text == "("
         if is_called and lexeme.identifier.lower() in macros:
             raise denied(
-                f'"{lexeme.identifier}" is a macro, which can be replaced: only a superuser may have a table call it',
-                hint="Write what the macro does in its place.",
+                f'must be superuser to use macro "{lexeme.identifier}" in a table definition, because macros '
+                "can be replaced",
+                hint="Use the body of the macro instead.",
             )
 
 
@@ -85,8 +86,8 @@ def create_definition(checker: Checker, statement: Statement) -> None:
     name = object_name(sql, kind)
     if is_macro and (statement.is_temporary or checker.judge.target("MACRO", name) is None):
         raise denied(
-            "temporary macros, and those in other databases, are for superusers",
-            hint="CREATE MACRO makes one for everybody.",
+            "must be superuser to define temporary macros or macros in other databases",
+            hint="Use CREATE MACRO to create a permanent macro in this database.",
         )
     if not statement.is_temporary:
         checker.judge.require(Right.DEFINE)
@@ -118,9 +119,9 @@ def _check_hides_none(checker: Checker, name: Name) -> None:
     target = checker.judge.target("MACRO", name)
     if target is not None and target[1] == "main" and target[2] in native.scalars | native.tables:
         raise denied(
-            f'"{name[-1]}" is a function of DuckDB: only a superuser may put a macro in its place, which would run in'
-            " the statements of all",
-            hint="Give the macro another name, or make it in another schema.",
+            f'must be superuser to override DuckDB function "{name[-1]}" with a macro, because it would '
+            "affect all users",
+            hint="Use a different name, or create the macro in another schema.",
         )
 
 
@@ -187,14 +188,16 @@ def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
         duck.parse(checker.connection, statement.text)
     except Error:
         return NotSupportedError(f"{what} is not supported")
-    return denied(f"permission denied: {what} is for superusers")
+    return denied(f"permission denied: only superusers can run {what}")
 
 
 def _check_one_name(lexemes: list[Lexeme]) -> None:
     """Refuse a DROP of several: only the first would be looked at."""
     if any(lexeme.text == "," for lexeme in lexemes):
         raise ProgrammingError(
-            "DROP takes one name at a time", sqlstate="42501", hint="Write one DROP for each."
+            "DROP supports only one object at a time",
+            sqlstate="42501",
+            hint="Use a separate DROP statement for each object.",
         )
 
 

@@ -123,7 +123,7 @@ class Judge:
     def require(self, right: Right) -> None:
         """Raise ProgrammingError (42501) unless the principal has a right on the system."""
         if not self._principal.may(right):
-            raise denied(f"permission denied: this needs the right {right}", right)
+            raise denied(f"permission denied: privilege {right} is required", right)
 
     def owner(self, kind: str, name: Name, *, must_exist: bool = False, is_made: bool = False) -> None:
         """Raise ProgrammingError (42501) unless the principal owns an object, if there is such a one.
@@ -167,7 +167,7 @@ class Judge:
         """A name in another database: the session's temporary ones are its own, attached ones are files."""
         first = name[0].lower()
         if first.startswith("duckraft") and first != "duckraft":
-            raise denied(f'"{name[0]}" belongs to duckraft itself', hint="Use the table by its own name.")
+            raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
         if first != "temp":
             self.require(Right.READ_FILES)
             self.require(Right.WRITE_FILES)
@@ -241,7 +241,7 @@ class Judge:
         tells_of_sessions = last.startswith(_OF_SESSIONS) and not last.endswith(_OF_TABLES)
         tells_of_instance = last in MONITORING and qualifiers != ["duckraft_pg"]
         if last in LOGS:
-            raise denied(f"permission denied for {last}", hint="Only superusers may read it.")
+            raise denied(f"permission denied for {last}", hint="Only superusers can read it.")
         if tells_of_instance or tells_of_sessions:
             self.require(Right.MONITOR)
         elif qualifiers and not is_native and not is_standard:
@@ -250,7 +250,7 @@ class Judge:
 
     def _only_read(self, right: TableRight) -> None:
         if right is not TableRight.SELECT:
-            raise denied("the system tables can only be read")
+            raise denied("system tables are read-only")
 
     def _check_temporary(self, name: str) -> None:
         if self._first("temporary view", name):
@@ -271,7 +271,7 @@ class Judge:
         try:
             self._judge_of(owner).check(uses)
         except ProgrammingError as error:
-            error.detail = f'The view "{view.name}" reads with the rights of its owner, "{owner}".'
+            error.detail = f'View "{view.name}" runs with the privileges of its owner, "{owner}".'
             raise
 
     def uses_of_view(self, schema: str, sql: str) -> Uses:
@@ -321,13 +321,15 @@ class Judge:
         """A name that may be a file's, or that of a table in an attached one."""
         first = name[0].lower()
         if first.startswith("duckraft") or name[-1].lower().startswith(ROWS_PREFIX):
-            raise denied(f'"{name[0]}" belongs to duckraft itself', hint="Use the table by its own name.")
+            raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
         needed = Right.READ_FILES if right is TableRight.SELECT else Right.WRITE_FILES
         if not self._principal.may(needed):
             if len(name) == 2 and _PLAIN.fullmatch(name[1]) and self._gateway.has_schema(name[0]):
                 raise missing(name[1:] if name[0].lower() == "main" else name)
             raise denied(
-                f'"{".".join(name)}" is no table of this database, and files need the right {needed}', needed
+                f'''"{".".join(name)}" is not a table in this database, and reading files requires '''
+                f"privilege {needed}",
+                needed,
             )
 
     def _check_shown(self, shown: Name) -> None:
@@ -356,7 +358,7 @@ class Judge:
         if call.is_table:
             self._check_table_function(last)
         elif last in REFUSED_SCALARS or last.startswith("__internal_"):
-            raise denied(f"permission denied for function {last}", hint="Only superusers may call it.")
+            raise denied(f"permission denied for function {last}", hint="Only superusers can call it.")
         elif last in SEQUENCE_FUNCTIONS:
             self._check_sequence(call)
         elif last in ("current_setting", "set_config", READER):
@@ -373,7 +375,7 @@ class Judge:
         if name in self._native.tables and right_to_call(name) is not None:
             raise denied(f"permission denied for function {name}")
         if name in REFUSED_SCALARS:
-            raise denied(f"permission denied for function {name}", hint="Only superusers may call it.")
+            raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
         if name in SEQUENCE_FUNCTIONS:
             self._check_sequence(Call((name,), (constant,), is_table=False))
         self._check_macro(name)
@@ -389,9 +391,9 @@ class Judge:
             return
         needed = right_to_call(name)
         if needed is True:
-            raise denied(f"permission denied for function {name}", hint="Only superusers may call it.")
+            raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
         if isinstance(needed, Right) and not self._principal.may(needed):
-            raise denied(f"permission denied for function {name}: it needs the right {needed}", needed)
+            raise denied(f"permission denied for function {name}: privilege {needed} is required", needed)
 
     def _check_extension(self, name: str) -> None:
         """A function that DuckDB does not have by itself: one of an extension or of duckraft, or none."""
@@ -410,7 +412,8 @@ class Judge:
             raise ProgrammingError(
                 f"function {name} does not exist",
                 sqlstate="42883",
-                hint=f"Only an extension could have it; loading one needs the right {Right.LOAD_EXTENSIONS}.",
+                hint="If an extension provides it, loading the extension requires privilege "
+                f"{Right.LOAD_EXTENSIONS}.",
             )
 
     def _check_macro(self, name: str) -> bool:
@@ -455,7 +458,9 @@ class Judge:
         text = call.constants[0] if call.constants else None
         found = name_at(significant(text), 0) if text else None
         if found is None:
-            raise denied(f"{call.name[-1]} takes the name of a sequence as a text", hint="nextval('name')")
+            raise denied(
+                f"{call.name[-1]} requires the sequence name as a string literal", hint="nextval('name')"
+            )
         target = self.target(RELATION, found[0])
         if target is not None and target in self._gateway.catalog.objects():
             if not self._principal.may_on(target, TableRight.UPDATE):

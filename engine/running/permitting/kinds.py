@@ -81,8 +81,8 @@ def check_statement(context: Context, principal: Principal, statement: Statement
         return True
     if check is None:
         raise denied(
-            f"permission denied: {significant(statement.text)[0].upper} is for superusers",
-            hint="Where there are no users, all may do it if the server was started with --allow-files.",
+            f"permission denied: only superusers can run {significant(statement.text)[0].upper}",
+            hint="If the database has no users, start the server with --allow-files to allow this.",
         )
     with context.gateway.asking() as connection:
         if statement.kind not in _LASTING:

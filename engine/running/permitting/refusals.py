@@ -13,11 +13,11 @@ from .uses import Name
 
 def denied(message: str, right: Right | None = None, hint: str = "") -> ProgrammingError:
     """That something may not be done. right: what would have to be granted."""
-    grant = "A superuser may do it."
+    grant = "Ask a superuser to do this."
     if right is not None:
-        grant = f"GRANT {right} ON SYSTEM TO … gives the right."
+        grant = f"Use GRANT {right} ON SYSTEM TO … to grant the privilege."
     if right in FILE_RIGHTS:
-        grant += " A server that was started with --allow-files gives it to all."
+        grant += " Starting the server with --allow-files grants it to everyone."
     return ProgrammingError(message, sqlstate="42501", hint=hint or grant)
 
 
@@ -27,7 +27,7 @@ def denied_on(name: Name, right: TableRight) -> ProgrammingError:
     return ProgrammingError(
         f"permission denied for table {shown}",
         sqlstate="42501",
-        hint=f"GRANT {right} ON {shown} TO … gives the right.",
+        hint=f"Use GRANT {right} ON {shown} TO … to grant the privilege.",
     )
 
 
@@ -35,5 +35,7 @@ def missing(name: Name) -> ProgrammingError:
     """That there is no such table."""
     shown = ".".join(name)
     return ProgrammingError(
-        f"Table with name {shown} does not exist!", sqlstate="42P01", hint="SHOW TABLES lists the tables."
+        f"Table with name {shown} does not exist!",
+        sqlstate="42P01",
+        hint="Use SHOW TABLES to list the tables.",
     )

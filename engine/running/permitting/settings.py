@@ -40,14 +40,14 @@ def setting(checker: Checker, statement: Statement) -> None:
 def _check_setting(checker: Checker, name: str, *, is_variable: bool, is_global: bool) -> None:
     if is_variable:
         if name.startswith("duckraft"):
-            raise denied(f'the variable "{name}" belongs to duckraft itself')
+            raise denied(f'variable "{name}" is internal to duckraft')
         return
     if name in OWN and not is_global and not OWN[name].is_global:
         return
     if name in OWN or name in OPERATORS_SETTINGS or (name in LOCAL_SETTINGS and is_global):
         checker.judge.require(Right.OPERATE)
     elif name not in LOCAL_SETTINGS:
-        raise denied(f'permission denied to set "{name}"', hint="Only superusers may.")
+        raise denied(f'permission denied to set "{name}"', hint="Only superusers can set it.")
 
 
 def _pragma(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
@@ -60,7 +60,7 @@ def _pragma(checker: Checker, sql: str, lexemes: list[Lexeme]) -> None:
     else:
         needed = right_to_call(name)
         if needed is True:
-            raise denied(f"permission denied for PRAGMA {name}", hint="Only superusers may.")
+            raise denied(f"permission denied for PRAGMA {name}", hint="Only superusers can run it.")
         if isinstance(needed, Right):
             checker.judge.require(needed)
         checker.words(sql[lexemes[1].end :])
@@ -97,8 +97,8 @@ def admin(checker: Checker, statement: Statement) -> None:
     command = registry.command_of(statement.text)
     if command is not None and command.is_for_superusers:
         raise denied(
-            f"permission denied: {' '.join(command.words)} is for superusers",
-            hint="Where there are no users, all may do it if the server was started with --allow-files.",
+            f"permission denied: only superusers can run {' '.join(command.words)}",
+            hint="If the database has no users, start the server with --allow-files to allow this.",
         )
     if command is not None and command.right is not None:
         checker.judge.require(command.right)

@@ -48,7 +48,7 @@ def define_trigger(checker: Checker, statement: Statement) -> None:
     target = None if judge.is_temporary(table) else judge.target(RELATION, table)
     if target is None:
         # DuckDB would fire it, and nobody could ask then whether its owner still may.
-        raise denied("triggers on temporary tables, and in other databases, are for superusers")
+        raise denied("must be superuser to manage triggers on temporary tables or in other databases")
     judge.require(Right.DEFINE)
     if statement.or_replace:  # Its owner stays, whose rights the new body would have.
         judge.owner(TRIGGER, (target[1], kept_name(name, target[2])), is_made=True)
@@ -75,7 +75,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
             judge.check_relation(trigger.table[1:], TableRight.SELECT)
             judge.check(_uses(connection, trigger.parts))
         except ProgrammingError as error:
-            error.detail = f'A trigger runs with the rights of its owner, "{owner}".'
+            error.detail = f'A trigger runs with the privileges of its owner, "{owner}".'
             raise
     gateway.permissions.learn(principal.identity, text, catalog.version)
 
@@ -94,6 +94,6 @@ def _check_hides_nothing(context: Context, trigger: Trigger) -> None:
     hidden = {name.lower() for name in own} & {name for _, _, name in trigger.definition.needs}
     if hidden:
         raise NotSupportedError(
-            f'something temporary of this session has the name of "{min(hidden)}", which a trigger uses',
-            hint="Drop it, or give it another name.",
+            f'a temporary object hides "{min(hidden)}", which a trigger uses',
+            hint="Drop or rename the temporary object.",
         )

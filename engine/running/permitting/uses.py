@@ -129,9 +129,10 @@ def _parsed(connection: duck.Connection, sql: str, before: int) -> list[Any]:
 def unreadable() -> ProgrammingError:
     """That a statement cannot be looked into."""
     return ProgrammingError(
-        "what this statement uses cannot be told, so only a superuser may run it",
+        "only superusers can run this statement because the objects that it uses cannot be determined",
         sqlstate="42501",
-        hint="Write it with SELECT, INSERT, UPDATE, DELETE or MERGE; PIVOT needs its values: PIVOT … ON x IN (…).",
+        hint="Rewrite it as SELECT, INSERT, UPDATE, DELETE or MERGE. For PIVOT, list the values: PIVOT … ON x IN "
+        "(…).",
     )
 
 

@@ -82,7 +82,7 @@ def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_for
     except _UnknownError as unknown:
         return Reads(why_not=str(unknown))
     except RecursionError:
-        return Reads(why_not="it nests too deep")
+        return Reads(why_not="it is too deeply nested")
     if not walk.tables:
         return Reads(why_not="it reads no table")
     return Reads(tuple(walk.tables.values()), frozenset(walk.names), frozenset(walk.parameters))
@@ -110,7 +110,7 @@ class _Walk:
             duck.rows(self._connection, "SELECT system.main.json_serialize_sql($1)", [sql])[0][0]
         )
         if tree["error"] or len(tree["statements"]) != 1:
-            raise _UnknownError("it is no plain query")
+            raise _UnknownError("it is not a plain query")
         self._part(tree["statements"][0], frozenset(), sql.encode(), schema)
 
     def definition(self, known: Definition) -> None:
@@ -139,10 +139,10 @@ class _Walk:
         if "class" in part:
             self._expression(part, schema)
         elif (isinstance(kind, str) and kind not in _OTHER_PARTS) or part.get("at_clause"):
-            raise _UnknownError("it is no plain query")
+            raise _UnknownError("it is not a plain query")
         elif kind == "BASE_TABLE":
             if b"'" in text[part["query_location"] :][: part["query_location_length"]]:
-                raise _UnknownError("it names a table or a file by a string")
+                raise _UnknownError("it references a table or file by a string")
             name = tuple(map(folded, name_in(part)))
             if len(name) > 1 or name[0] not in ctes:
                 self._relation(name, schema)
@@ -155,15 +155,15 @@ class _Walk:
     def _expression(self, part: dict[str, Any], schema: str) -> None:
         kind = part["class"]
         if kind not in _EXPRESSIONS:
-            raise _UnknownError("it is no plain query")
+            raise _UnknownError("it is not a plain query")
         if kind in ("FUNCTION", "WINDOW"):
             self._call(part, schema, is_source=False)
         elif kind == "PARAMETER":
             self.parameters.add(folded(part["identifier"]))
         elif kind == "COLUMN_REF" and _NO_COLUMN.fullmatch(word := folded(part["column_names"][-1])):
-            raise _UnknownError(f"it names {word}")
+            raise _UnknownError(f"it references {word}")
         elif kind == "TYPE" and _ZONED_TIME.search(part["type_name"]):
-            raise _UnknownError("it has a TIME WITH TIME ZONE")
+            raise _UnknownError("it uses TIME WITH TIME ZONE")
 
     def _call(self, part: dict[str, Any], schema: str, *, is_source: bool) -> None:
         *before, name = tuple(map(folded, name_in(part))) or ("",)
@@ -184,9 +184,9 @@ class _Walk:
         views = [known for known in catalog.definitions if known.kind == "VIEW" and known.key[1:] in keys]
         tables = [table for key in keys if (table := catalog.table(*key)) is not None]
         if any(key in catalog.grouped for key in keys):
-            raise _UnknownError(f"{name[-1]} is a table over groups")
+            raise _UnknownError(f"{name[-1]} is a distributed table")
         if not views and not tables:
-            raise _UnknownError(f"{'.'.join(name)} is no table or view of this database")
+            raise _UnknownError(f"{'.'.join(name)} is not a table or view in this database")
         self.names.add(name[-1])
         for view in views:
             self.definition(view)
@@ -195,7 +195,7 @@ class _Walk:
                 continue
             self.tables[table.key] = table
             if any(_ZONED_TIME.search(column.type) for column in table.columns):
-                raise _UnknownError(f"{table.name} has a TIME WITH TIME ZONE")
+                raise _UnknownError(f"{table.name} has a TIME WITH TIME ZONE column")
             for expression in generated_of(self._connection, table):
                 self.text(f"SELECT {expression}", table.key[0])
 

@@ -139,12 +139,12 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
         return why_not
     definitions, changes = _definitions(gateway), gateway.settings_changes.count
     if definitions is None or changes is None:
-        return "definitions or settings are being changed"
+        return "a schema or settings change is in progress"
     values = _text_of(dict(parameters) if isinstance(parameters, Mapping) else parameters)
     if not isinstance(parameters, Mapping | list | tuple | None):
         values = None
     if values is None:
-        return "a parameter is of a type that is not compared"
+        return "a parameter has a type that cannot be compared"
     sql = sql.strip(" \t\r\n").removesuffix(";")
     if len(sql) + len(values) > LONGEST_TEXT:
         return "it is too long"
@@ -153,7 +153,7 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
         return reads.why_not
     given = parameters if isinstance(parameters, Mapping) else range(1, len(parameters or ()) + 1)
     if not reads.parameters <= {folded(str(name)) for name in given}:
-        return "a parameter has no value, and may mean a variable"
+        return "a parameter has no value and may refer to a variable"
     if not context.temporaries.isdisjoint(reads.names):
         return "it may read a temporary table"
     return _Asked(f"{_settings(context, changes)}\0{values}\0{sql}", reads, definitions, changes)
@@ -167,10 +167,10 @@ def _why_not_now(context: Context) -> str:
     if context.has_own_macros:
         return "the session has temporary views, macros or functions"
     if not context.plans_are_shared or "enable_profiling" in context.kept:
-        return "the session says how queries run, or profiles them"
+        return "the session overrides query execution settings or has profiling enabled"
     if transaction is not None:
         if transaction.implicit or transaction.has_written or transaction.defines:
-            return "the transaction has changed something"
+            return "the transaction has uncommitted writes"
         if transaction.state is not State.ACTIVE or transaction.failure is not None:
             return "the transaction has ended"
         if not transaction.isolation.sees_anew:

@@ -110,7 +110,7 @@ def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Paramete
     analysis = analyse(text, gateway.catalog)
     first = locking.locks[0]
     if analysis is None:
-        raise _refused("a statement that cannot be taken apart", first)
+        raise _refused("a statement that cannot be analyzed", first)
     _check_shape(analysis.root, first)
     reader = Reader(text)
     at = _behind_list(reader, first)
@@ -206,7 +206,7 @@ def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: 
     if (len(name) == 1 and name[0].lower() in common) or gateway.is_elsewhere(name):
         return
     if gateway.find_table(name) is not None:
-        raise _refused("a table that is named with its database", lock)
+        raise _refused("a database-qualified table name", lock)
     key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
     if any(definition.key == key for definition in gateway.catalog.definitions):
         raise _refused("a view", lock)
@@ -311,6 +311,6 @@ def _canonical(table: Table, key: tuple[Any, ...]) -> tuple[Any, ...]:
 def _refused(what: str, lock: RowLock) -> NotSupportedError:
     return NotSupportedError(
         f"FOR {'SHARE' if lock.shared else 'UPDATE'} is not supported with {what}",
-        hint="Lock the rows by a plain query of the tables, then send this one.",
+        hint="Lock the rows with a simple query on the tables first, then run this query.",
         position=lock.position,
     )

@@ -142,7 +142,7 @@ class MarkedSnapshots:
         try:
             if len(self._marks) > MOST:
                 raise OperationalError(
-                    f"this node keeps snapshots for {MOST} queries already", sqlstate="53400", retryable=True
+                    f"this node already holds snapshots for {MOST} queries", sqlstate="53400", retryable=True
                 )
             connections = {number: self._gateway.instance.cursor() for number in numbers}
             with self._lock:
@@ -170,7 +170,7 @@ class MarkedSnapshots:
         try:
             if not found.taken.wait(timeout_s):
                 raise OperationalError(
-                    f"this node did not come to the place of the log within {timeout_s:g} s",
+                    f"this node did not reach the requested Raft log position within {timeout_s:g} s",
                     sqlstate="57P03",
                     retryable=True,
                 )
@@ -196,7 +196,9 @@ class MarkedSnapshots:
         with self._lock:
             found = self._marks.get(mark)
             if found is None or number not in found.connections or number in found.in_use:
-                raise OperationalError("this node has no such snapshot", sqlstate="57P03", retryable=True)
+                raise OperationalError(
+                    "the snapshot does not exist on this node", sqlstate="57P03", retryable=True
+                )
             found.in_use.add(number)
         part = _Part(found.connections[number], number, before, asked)
         try:
@@ -261,7 +263,7 @@ class _Turn:
                 interruption.check()
                 if time.monotonic() > ends_at:
                     raise OperationalError(
-                        f"a mark in the cluster's log was not reached within {timeout_s:g} s",
+                        f"a snapshot marker in the Raft log was not reached within {timeout_s:g} s",
                         sqlstate="57P03",
                         retryable=True,
                     )

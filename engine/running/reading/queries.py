@@ -77,7 +77,7 @@ def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters)
 
     transactions = context.connections.transactions
     transactions.lock_catalog(reads=True)
-    made = over_views(text, context.gateway.catalog.version, "it names rowid")
+    made = over_views(text, context.gateway.catalog.version, "it references rowid")
     _note(context, made, text)
     if transactions.explicit is not None and transactions.explicit.isolation is Isolation.SERIALIZABLE:
         transactions.lock_read(_tables_read(context, made, text))
@@ -137,7 +137,7 @@ def _checked(
             return plan
     from ...planner.gather import over_views
 
-    return over_views(sql, plan.catalog_version, "DuckDB does not take another text")
+    return over_views(sql, plan.catalog_version, "DuckDB does not accept the rewritten query")
 
 
 def _note(context: Context, plan: Plan, sql: str) -> None:
@@ -354,7 +354,7 @@ def _planned(
         # The rows that a transaction has written are seen only through the views.
         catalog, has_written = context.gateway.catalog, context.connections.transactions.writers()
         text = sql if has_written else over_shards(sql, catalog)
-        return Planned(over_views(text, catalog.version, "its coordinator has planned it"), sql, None)
+        return Planned(over_views(text, catalog.version, "it was planned by the coordinator"), sql, None)
     allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers
     if context.has_own_macros or context.gateway.calls_macro(sql):
         # A shard does not know the session's own, and has only its own rows to give to others.

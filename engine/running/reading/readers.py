@@ -40,7 +40,7 @@ def spread_of(
         or transaction.isolation is Isolation.REPEATABLE_READ
         or context.connections.snapshots.is_held
     ):
-        return plan, None, "the transaction sees its own moment"
+        return plan, None, "the transaction uses its own snapshot"
     from ...planner.balancing import deal
     from ...planner.spreading import bytes_read, travels, why_small
     from .spread import Spread
@@ -52,17 +52,17 @@ def spread_of(
     if is_auto:
         others = [other for other in others if other.host != here.host]  # They would share its processors.
     if not others:
-        return plan, None, "no other node can help now"
+        return plan, None, "no other node is available"
     if is_auto:
         if (why := why_small(read, here.threads)) is not None:
             return plan, None, why
         shared = split()
         if travels(shared):
-            return plan, None, "its rows would have to travel"
+            return plan, None, "its rows would have to be sent between nodes"
         plan = shared
     shards = sorted(set(numbers_of(plan)) - {REFERENCE_SHARD})
     if not shards:
         return plan, None, "every node has the reference tables"
     readers = [here, *others]
     dealt = deal(balancer, shards, readers, next(_turns))
-    return plan, Spread(cluster.reads, readers, dealt), f"dealt by {balancer}"
+    return plan, Spread(cluster.reads, readers, dealt), f"assigned by {balancer}"

@@ -73,14 +73,14 @@ class Spread:
         except OperationalError as error:
             if error.sqlstate not in _CANNOT:
                 raise
-            log.info("no other node reads for a query: %s", error.message)
+            log.info("running a query without other nodes: %s", error.message)
             self.dealt.clear()
             return connections.snapshots.take(numbers, beside=request.beside)
         for number, shards in wanted.items():
             try:
                 self._let_go[number] = self.reads.hold(number, self._mark, MARK_S)
             except OperationalError as error:
-                log.info("node %d reads nothing of a query: %s", number, error.message)
+                log.info("node %d does not take part in a query: %s", number, error.message)
                 self.dealt.update(dict.fromkeys(shards, here))
         return snapshots
 
@@ -141,12 +141,12 @@ class Spread:
                 raise
             if has_given:
                 raise OperationalError(
-                    f"node {reader.name} was lost while it read a part of the query: {error.message}",
+                    f"node {reader.name} became unreachable while running part of the query: {error.message}",
                     sqlstate="57P03",
-                    hint="Nothing was changed. Send it again.",
+                    hint="Nothing was changed. Retry the statement.",
                     retryable=True,
                 ) from None
-            log.info("shard %d is read here, not by node %s: %s", shard, reader.name, error.message)
+            log.info("reading shard %d locally instead of on node %s: %s", shard, reader.name, error.message)
             self.dealt[shard] = self.readers[0]
         yield from here()
 

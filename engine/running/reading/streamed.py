@@ -182,7 +182,7 @@ class Streams:
 
     def interrupt(self) -> None:
         """End every stream because the statement was cancelled. May be called from any thread."""
-        self.fail(QueryCanceledError("the statement was cancelled"))
+        self.fail(QueryCanceledError("the statement was canceled"))
         with self._lock:
             for connection in self._readers:
                 duck.interrupt(connection)

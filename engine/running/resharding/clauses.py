@@ -36,9 +36,9 @@ def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool 
     gateway = sites.context.gateway
     if clause.replication:
         raise ProgrammingError(
-            "REPLICATION says nothing of where rows are",
+            "REPLICATION cannot be specified when resharding a table",
             sqlstate="42601",
-            hint="ALTER TABLE … SET REPLICATION changes it.",
+            hint="Use ALTER TABLE … SET REPLICATION instead.",
             position=clause.position,
         )
     plan = planning.described(sites, current, replace(current, is_bare=is_new))
@@ -74,7 +74,7 @@ def _check_plain(plan: planning.Plan) -> None:
     """Raise NotSupportedError unless a table can be copied without all that is defined for it."""
     table, *others = plan.source.tables
     if others or plan.blueprints[0].generated:
-        raise NotSupportedError(f'"{table.name}" has generated columns, or a foreign key')
+        raise NotSupportedError(f'table "{table.name}" has generated columns or a foreign key')
 
 
 def movable(sites: Sites, wanted: Layout) -> Layout:
@@ -87,11 +87,15 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
     blueprints = planning.described(sites, current, wanted).blueprints
     for table, blueprint in zip(current.tables, blueprints, strict=True):
         if table.name.lower() in blueprint.parents:
-            raise layouts.held_by_key(table, "refers to itself, and DuckDB takes such rows only one by one")
+            raise layouts.held_by_key(
+                table, "references the table itself, and DuckDB can only insert such rows one at a time"
+            )
         if current.groups and blueprint.table.foreign_keys:
-            raise layouts.held_by_key(table, "is in the catalog of each group, and would stay there")
+            raise layouts.held_by_key(
+                table, "is stored in the catalog of each replication group and cannot be moved"
+            )
         if blueprint.parents and wanted.groups:
-            raise layouts.held_by_key(table, "cannot be kept over groups")
+            raise layouts.held_by_key(table, "cannot be enforced across replication groups")
     return replace(wanted, tables=tuple(wanted.tables[number] for number in planning.in_order(blueprints)))
 
 
@@ -109,9 +113,9 @@ def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strateg
         if table.strategy.kind not in _COUNTED:
             if clause.shards not in (None, table.strategy.shard_count):
                 raise ProgrammingError(
-                    f'the shards of "{table.name}" follow from {table.strategy.clause()}',
+                    f'the number of shards of table "{table.name}" is determined by {table.strategy.clause()}',
                     sqlstate="42P17",
-                    hint="SPLIT SHARD and MERGE SHARDS change how many there are.",
+                    hint="Use SPLIT SHARD or MERGE SHARDS to change it.",
                     position=clause.position,
                 )
             return table.strategy
@@ -151,7 +155,7 @@ def _places(
     if clause.colocate_with is not None:
         return gateway.catalog.grouped[_other(gateway, clause).key].groups
     if strategy.shard_count < len(groups) and (clause.groups or clause.nodes):
-        raise _too_few(f"the strategy makes {strategy.shard_count} shards,", groups, clause)
+        raise _too_few(f"the strategy defines {strategy.shard_count} shards,", groups, clause)
     if current.groups and strategy.to_json() == layouts.strategy_of(current).to_json():
         return (
             current.groups if set(groups) == set(current.groups) else parts.shared_out(current.groups, groups)
@@ -172,16 +176,18 @@ def _other(gateway: Gateway, clause: ShardClause) -> Table:
 
 def _check_groups(clause: ShardClause, groups: Sequence[str]) -> None:
     if len(set(groups)) < len(groups):
-        raise ProgrammingError("a group is named twice", sqlstate="42701", position=clause.position)
+        raise ProgrammingError(
+            "replication group specified more than once", sqlstate="42701", position=clause.position
+        )
     if clause.shards is not None and clause.shards < len(groups):
         raise _too_few(f"SHARDS {clause.shards} are", groups, clause)
 
 
 def _too_few(what: str, groups: Sequence[str], clause: ShardClause) -> ProgrammingError:
     return ProgrammingError(
-        f"{what} too few for {len(groups)} groups: each has one at least",
+        f"{what} too few for {len(groups)} replication groups: each group needs at least one shard",
         sqlstate="42P17",
-        hint="ON GROUPS (…) names fewer.",
+        hint="Use ON GROUPS (…) to specify fewer groups.",
         position=clause.position,
     )
 
@@ -191,7 +197,8 @@ def _check_linked(plan: planning.Plan, strategy: Strategy, position: int) -> Non
     first, *others = plan.source.tables
     if others and strategy.key != first.strategy.key:
         raise NotSupportedError(
-            f'"{others[0].name}" is to stay co-located with "{first.name}", so both keep their shard keys',
-            hint="Leave CASCADE out, or drop the foreign key that links them.",
+            f'cannot change the shard key because table "{others[0].name}" must stay co-located with table "'
+            f'{first.name}"',
+            hint="Omit CASCADE, or drop the foreign key that links the tables.",
             position=position,
         )

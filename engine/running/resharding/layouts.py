@@ -34,7 +34,7 @@ def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
         one = catalog.grouped.get(name)
         table = catalog.table(*name) if one is None else one.table
         if table is None:
-            raise ProgrammingError(f'"{name[1]}" was dropped, or has another name', sqlstate="42P01")
+            raise ProgrammingError(f'table "{name[1]}" was dropped or renamed', sqlstate="42P01")
         tables.append(table)
         groups = () if one is None else one.groups
     return Layout(tuple(tables), groups)
@@ -54,7 +54,10 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
     """Raise NotSupportedError if a foreign key links its tables to others, and DuckDB keeps it."""
     others = together(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
     if others:
-        raise held_by_key(layout.tables[0], f'links it to "{others[0].name}", which is newer than the task')
+        raise held_by_key(
+            layout.tables[0],
+            f'links it to table "{others[0].name}", which was created after the task started',
+        )
 
 
 def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
@@ -62,10 +65,11 @@ def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
     for one in wanted.tables if wanted.groups or wanted.is_bare else ():
         table = gateway.catalog.table(*one.key)
         if table is not None and (table.foreign_keys or keys_to(gateway.catalog, table)):
-            raise held_by_key(table, "needs it among the tables of all nodes")
+            raise held_by_key(table, "requires it to stay ON ALL NODES")
         if table is not None and table.unique_keys:
             raise NotSupportedError(
-                f'"{table.name}" cannot get that place: no group could keep "{table.unique_keys[0].name}" unique',
+                f'cannot reshard table "{table.name}": unique key "{table.unique_keys[0].name}" cannot be '
+                "enforced in the new layout",
                 hint="Drop the unique key first.",
             )
 
@@ -76,14 +80,15 @@ def check_triggers(gateway: Gateway, wanted: Layout) -> None:
     for trigger in triggers_of(gateway.catalog):
         for _, _, name in sorted(leaving & {trigger.table, *trigger.definition.needs}):
             raise NotSupportedError(
-                f'"{name}" cannot go to groups: {trigger} needs it here', hint="Drop the trigger first."
+                f'cannot distribute table "{name}" because {trigger} depends on it',
+                hint="Drop the trigger first.",
             )
 
 
 def held_by_key(table: Table, why: str) -> NotSupportedError:
     """That a foreign key keeps a table where it is."""
     return NotSupportedError(
-        f'the rows of "{table.name}" cannot get another place: a foreign key {why}',
+        f'cannot reshard table "{table.name}": a foreign key {why}',
         hint="Drop the foreign key first.",
     )
 

@@ -158,7 +158,11 @@ class Mover:
             case steps.Decide():
                 self.task = switching.decide(self._sites, self.task, self._plan)
                 waited_s = time.monotonic() - self._fenced_at
-                tasks.log.info("task %d has switched, %.3f s behind its fence", self.task.number, waited_s)
+                tasks.log.info(
+                    "task %d switched to the new layout %.3f s after blocking writes",
+                    self.task.number,
+                    waited_s,
+                )
             case _:
                 self._back_off()
         return None
@@ -194,7 +198,7 @@ class Mover:
             if any(task.stage is Stage.SWITCHING for task in self._gateway.catalog.resharding.tasks):
                 return "another task is switching"
             if self._gateway.catalog.uncommitted is not None:
-                return "a transaction has changed definitions"
+                return "a transaction has uncommitted DDL"
             self._fenced_at = time.monotonic()
             try:
                 locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)

@@ -61,7 +61,7 @@ def with_bound(layout: Layout, bound: Sequence[Value], group: str = "") -> Layou
     ranges, groups = ranges_of(layout), list(layout.groups)
     if (below := bound_at(ranges, bound)) is not None:
         if not group or below + 1 == len(groups):
-            raise ProgrammingError(f"{_listed(bound)} is a bound already", sqlstate="42P17")
+            raise ProgrammingError(f"{_listed(bound)} is already a range bound", sqlstate="42P17")
         return in_group(layout, [below + 1], group)
     try:
         part = ranges.shard_of(bound)
@@ -173,9 +173,9 @@ def evened(before: Sequence[str], groups: Sequence[str], rows: Sequence[int]) ->
 def _lacks(layout: Layout, what: str, kind: str) -> ProgrammingError:
     table = layout.tables[0]
     return ProgrammingError(
-        f'"{table.name}" has no {what}: it is sharded by {table.strategy.kind}',
+        f'table "{table.name}" has no {what} because it is sharded by {table.strategy.kind}',
         sqlstate="42P17",
-        hint=f"ALTER TABLE … SHARD BY {kind} gives it some.",
+        hint=f"Use ALTER TABLE … SHARD BY {kind} first.",
     )
 
 

@@ -54,8 +54,8 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
         return None
     context.notices.append(
         Notice(
-            f'"{create.name[-1]}" gets its columns and rows only',
-            hint=f"ALTER TABLE {name} SHARD BY … keeps keys, constraints, defaults and indexes, too.",
+            f'only the columns and rows of table "{create.name[-1]}" are copied',
+            hint=f"Use ALTER TABLE {name} SHARD BY … to also keep keys, constraints, defaults and indexes.",
         )
     )
     return created(_rows_of(context, told[0][0]))
@@ -117,8 +117,8 @@ def _heed_lock_timeout(context: Context, number: int) -> None:
                 return  # It has switched after all.
             raise LockTimeoutError(
                 "canceling statement due to lock timeout",
-                detail=f"Task {number} is cancelled: {task.trouble.message}",
-                hint="Send it again, or SET lock_timeout to a longer time.",
+                detail=f"Task {number} was canceled: {task.trouble.message}",
+                hint="Retry the statement, or increase lock_timeout.",
             )
         interruption.go_on()
         time.sleep(_LOOK_S)

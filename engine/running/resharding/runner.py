@@ -72,7 +72,7 @@ class Runners:
 class _Runner:
     def __init__(self, gateway: Gateway, number: int, closing: threading.Event) -> None:
         if gateway.open_session is None:
-            raise InternalError("a database whose tasks run has sessions")
+            raise InternalError("cannot open a session for a resharding task")
         self._gateway = gateway
         self._number = number
         self._closing = closing
@@ -206,7 +206,7 @@ class _Runner:
         elif task.stage in UNDECIDED and not will_pass:
             changes = {"stage": Stage.CLEANING, "outcome": Outcome.FAILED, "trouble": trouble}
         elif task.stage is Stage.REVERSIBLE and (is_outdated(error) or error.sqlstate in ("42P01", "0A000")):
-            gone = Trouble("the old side is given up, since a definition has changed", "55000")
+            gone = Trouble("the old layout was discarded because of a schema change", "55000")
             changes = {"stage": Stage.CLEANING, "is_reversing": False, "trouble": gone}
         elif task.stage is Stage.REVERSIBLE and not will_pass:
             changes = {"is_paused": True, "is_reversing": False, "trouble": trouble}

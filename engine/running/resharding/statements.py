@@ -59,9 +59,9 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         raise ProgrammingError(f"{request.verb} takes no parameters", sqlstate="42P02")
     if context.connections.transactions.explicit is not None:
         raise NotSupportedError(
-            f"{request.verb} cannot run inside a transaction, for whose end its task would wait",
+            f"{request.verb} cannot run inside a transaction block",
             sqlstate="25001",
-            hint="COMMIT or ROLLBACK first, or have the driver autocommit.",
+            hint="COMMIT or ROLLBACK first, or enable autocommit in the driver.",
         )
     context.wants_arrow = None
     if request.waits:
@@ -118,7 +118,7 @@ def _wanted(sites: Sites, request: Request) -> list[Layout]:
         return []
     if not request.is_check:
         _pin(context.gateway, wanted)
-    context.notices.append(Notice(f'"{name[1]}" has this layout already'))
+    context.notices.append(Notice(f'table "{name[1]}" already has this layout'))
     return []
 
 
@@ -160,15 +160,15 @@ def _find(context: Context, request: Request) -> TableKey | None:
     gateway, name = context.gateway, request.table
     if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
         raise ProgrammingError(
-            "only tables of this database are sharded, not temporary ones or those of attached databases",
+            "cannot shard temporary tables or tables in attached databases",
             sqlstate="42P16",
         )
     table = gateway.find_listed(name)
     if table is None and not request.if_exists:
         raise ProgrammingError(
-            f'there is no sharded table "{".".join(name)}"',
+            f'''sharded table "{".".join(name)}" does not exist''',
             sqlstate="42P01",
-            hint="SHOW TABLES lists the tables.",
+            hint="Use SHOW TABLES to list the tables.",
         )
     return None if table is None else table.key
 
@@ -180,15 +180,18 @@ def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layou
     if current.tables[0].is_reference or wanted.tables[0].is_reference:
         if request.reversible_ms:
             raise NotSupportedError(
-                "the old side of a reference table cannot be kept: it would be found in the place of the new one",
-                hint="Leave REVERSIBLE out. Another ALTER TABLE goes back.",
+                "cannot keep the old layout of a reference table because it would hide the new one",
+                hint="Omit REVERSIBLE. To go back, run another ALTER TABLE.",
             )
         return 0.0
     usual_ms = 0 if layouts.has_same_key(current, wanted) else REVERSIBLE_MS
     asked_ms = usual_ms if request.reversible_ms is None else request.reversible_ms
     if asked_ms and current.groups and not planning.described(sites, current, wanted).is_uniform:
-        why = f'the old side of "{current.tables[0].name}" cannot be kept: its groups differ in their numbers of shards'
-        hint = "ALTER TABLE … SHARDS n gives all groups as many."
+        why = (
+            f'cannot keep the old layout of table "{current.tables[0].name}" because its replication groups have '
+            "different numbers of shards"
+        )
+        hint = "Use ALTER TABLE … SHARDS n to give all groups the same number of shards."
         if request.reversible_ms:
             raise NotSupportedError(why, hint=hint)
         sites.context.notices.append(Notice(why, hint=hint))
@@ -202,8 +205,9 @@ def _tell_left_behind(context: Context, wanted: Layout) -> None:
     if left:
         context.notices.append(
             Notice(
-                f'"{wanted.tables[0].name}" will be co-located no longer with {shown_names(left)}',
-                hint="CASCADE takes co-located tables along; ALTER TABLE … COLOCATE WITH has one follow.",
+                f'table "{wanted.tables[0].name}" will no longer be co-located with {shown_names(left)}',
+                hint="Use CASCADE to reshard co-located tables together, or ALTER TABLE … COLOCATE WITH to "
+                "co-locate them again.",
             )
         )
 
@@ -232,7 +236,8 @@ def _settled(gateway: Gateway, number: int) -> Task:
             interruption.go_on()
         except QueryCanceledError as error:
             error.hint = (
-                f"Task {number} goes on. WAIT FOR TASK {number} waits again, CANCEL TASK {number} ends it."
+                f"Task {number} is still running. Use WAIT FOR TASK {number} to wait for it, or CANCEL TASK "
+                f"{number} to cancel it."
             )
             raise
         time.sleep(_LOOK_S)
@@ -244,13 +249,13 @@ def _checked(task: Task, verb: Verb) -> Task:
     if task.outcome is Outcome.FAILED or (verb is Verb.REVERSE and task.outcome is not Outcome.REVERSED):
         kind = _ERRORS.get(trouble.sqlstate[:2], OperationalError)
         raise kind(
-            trouble.message or f"task {task.number} was told otherwise",
+            trouble.message or f"task {task.number} was interrupted by another request",
             sqlstate=trouble.sqlstate or "57014",
             hint=trouble.hint or None,
-            detail=f"Task {task.number} has changed nothing.",
+            detail=f"Task {task.number} made no changes.",
         )
     if task.outcome is Outcome.CANCELLED and verb is not Verb.CANCEL:
-        raise QueryCanceledError(f"task {task.number} was cancelled")
+        raise QueryCanceledError(f"task {task.number} was canceled")
     return task
 
 

@@ -41,9 +41,9 @@ def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
     layouts.check_triggers(sites.context.gateway, plan.target)
     is_changing = any(catalog.grouped[name].change for name in task.names if source.groups)
     if is_changing or not layouts.is_same(plan.source, source):
-        raise outdated("a definition has changed")
+        raise outdated("the schema has changed")
     if planning.described(sites, source, plan.target).definitions != task.definitions:
-        raise outdated("a definition has changed")
+        raise outdated("the schema has changed")
     sites.checked_version = catalog.version
 
 
@@ -54,7 +54,7 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
     before = gateway.catalog
     now, shadow = tasks.find(before.resharding, task.number), before.resharding.shadow(task.number)
     if shadow is None:
-        raise InternalError("a task that was claimed has a shadow")
+        raise InternalError("claimed task has no shadow table")
     if now.stage is not task.stage or now.is_reversing != task.is_reversing:
         raise tasks.SteeredError
     switch = before.resharding.layout + 1

@@ -31,14 +31,16 @@ class SteeredError(OperationalError):
     """A task is to do something else than it was doing."""
 
     def __init__(self) -> None:
-        super().__init__("the task has been told otherwise", sqlstate="57014")
+        super().__init__("the task was interrupted by another request", sqlstate="57014")
 
 
 def find(resharding: Resharding, number: int) -> Task:
     """The task of a number. Raises ProgrammingError (42704)."""
     task = resharding.task(number)
     if task is None:
-        raise ProgrammingError(f"there is no task {number}", sqlstate="42704", hint="SHOW TASKS lists them.")
+        raise ProgrammingError(
+            f"task {number} does not exist", sqlstate="42704", hint="Use SHOW TASKS to list the tasks."
+        )
     return task
 
 
@@ -67,9 +69,9 @@ def check_idle(resharding: Resharding, names: Collection[tuple[str, str]]) -> No
         name = next((name for name in task.names if name in names), None)
         if name is not None and is_moving(task):
             raise OperationalError(
-                f'task {task.number} is giving the rows of "{name[1]}" another place',
+                f'table "{name[1]}" is being resharded by task {task.number}',
                 sqlstate="55006",
-                hint=f"WAIT FOR TASK {task.number}, or CANCEL TASK {task.number}.",
+                hint=f"Use WAIT FOR TASK {task.number} or CANCEL TASK {task.number}.",
             )
 
 
@@ -123,15 +125,19 @@ def _steered(task: Task, verb: Verb) -> Task:
         case Verb.REVERSE if is_reversible:
             return replace(task, is_reversing=True, is_paused=False, trouble=Trouble())
     if is_reversible:
-        hint = f"It has switched: REVERSE TASK {task.number} goes back, CONFIRM TASK {task.number} ends it."
+        hint = (
+            f"The task has switched to the new layout. Use REVERSE TASK {task.number} to go back, or CONFIRM "
+            f"TASK {task.number} to finish it."
+        )
     elif is_undecided:
         hint = (
-            f"It has not switched yet: CANCEL TASK {task.number} ends it, and leaves the tables as they are."
+            f"The task has not switched to the new layout yet. Use CANCEL TASK {task.number} to cancel it "
+            "and leave the tables unchanged."
         )
     else:
-        hint = "Nothing is left to go back to: ALTER TABLE gives a table any layout."
+        hint = "The old layout no longer exists. Use ALTER TABLE to change the layout again."
     raise OperationalError(
-        f"{verb} does not fit: task {task.number} is {task.state}", sqlstate="55000", hint=hint
+        f"cannot run {verb}: task {task.number} is {task.state}", sqlstate="55000", hint=hint
     )
 
 

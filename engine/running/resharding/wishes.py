@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 _SAMPLE_ROWS = 1001
 """Of so many the median is within some per cent of the table's."""
-_WHICH = "SHOW SHARDS FROM the table tells what each one holds."
+_WHICH = "Use SHOW SHARDS FROM the table to see the keys of each shard."
 
 
 def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
@@ -55,9 +55,10 @@ def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
             number = parts.bound_at(parts.ranges_of(current), _bound(sites, current, request.values))
             if number is None:
                 raise ProgrammingError(
-                    f'({", ".join(request.values)}) is no bound of "{current.tables[0].name}"',
+                    f'''({", ".join(request.values)}) is not a range bound of table "'''
+                    f'{current.tables[0].name}"',
                     sqlstate="42704",
-                    hint=f"It has {layouts.strategy_of(current).clause()}.",
+                    hint=f"The table is defined with {layouts.strategy_of(current).clause()}.",
                 )
             if request.verb is Verb.DROP_BOUND:
                 return parts.without_bound(current, number)
@@ -137,19 +138,24 @@ def _split(sites: Sites, current: Layout, request: Request) -> Layout:
         bound = _bound(sites, current, request.values) if request.values else _median(sites, current, mine)
         if not bound:
             raise _cannot_split(
-                name, number, "it has too few keys to find their middle", "Say where, by AT (…)."
+                name,
+                number,
+                "it has too few keys to choose a split point",
+                "Specify the split point with AT (…).",
             )
         if strategy.shard_of(bound) not in mine:
-            raise _cannot_split(name, number, f"({', '.join(request.values)}) is in another one", _WHICH)
+            raise _cannot_split(
+                name, number, f"({', '.join(request.values)}) belongs to another shard", _WHICH
+            )
         return parts.with_bound(current, bound, group)
     if isinstance(strategy, DirectoryStrategy):
         listed = [value for value, part in strategy.entries if part in mine]
         values = _values(sites, current, request.values) or listed[len(listed) // 2 :]
         if not values or any(strategy.shard_of([value]) not in mine for value in values):
-            raise _cannot_split(name, number, "it does not have these values", _WHICH)
+            raise _cannot_split(name, number, "it does not contain these values", _WHICH)
         return parts.with_entries(current, values, strategy.shard_count, group or _group_of(current, number))
     if request.values or not group or len(mine) < 2 or not strategy.key:
-        hint = f"ALTER TABLE {quote_identifier(name)} SHARDS n gives it more."
+        hint = f"Use ALTER TABLE {quote_identifier(name)} SHARDS n to add shards."
         raise _cannot_split(name, number, f"the table is sharded by {strategy.kind}", hint)
     return parts.in_group(current, mine[1::2], group)
 
@@ -157,19 +163,19 @@ def _split(sites: Sites, current: Layout, request: Request) -> Layout:
 def _merged(current: Layout, kept: int, gone: int) -> Layout:
     strategy, name = layouts.strategy_of(current), current.tables[0].name
     if kept == gone:
-        raise ProgrammingError(f"shard {kept} is named twice", sqlstate="22023")
+        raise ProgrammingError(f"shard {kept} specified more than once", sqlstate="22023")
     if current.groups:
         return _with_parts_in(current, _parts_of(current, gone), _group_of(current, kept))
     if isinstance(strategy, DirectoryStrategy):
         return parts.with_merged_entries(current, kept, gone)
     if not isinstance(strategy, RangeStrategy):
         raise NotSupportedError(
-            f'shards of "{name}" cannot be merged: the table is sharded by {strategy.kind}',
-            hint=f"ALTER TABLE {quote_identifier(name)} SHARDS n gives it fewer.",
+            f'cannot merge shards of table "{name}" because it is sharded by {strategy.kind}',
+            hint=f"Use ALTER TABLE {quote_identifier(name)} SHARDS n to reduce the number of shards.",
         )
     if abs(kept - gone) > 1:
         raise ProgrammingError(
-            f"the ranges of shards {kept} and {gone} do not touch", sqlstate="22023", hint=_WHICH
+            f"the ranges of shards {kept} and {gone} are not adjacent", sqlstate="22023", hint=_WHICH
         )
     return parts.without_bound(current, min(kept, gone))
 
@@ -194,7 +200,7 @@ def _shard(layout: Layout, number: int) -> int:
     count = layouts.place_count(layout)
     if number >= count:
         raise ProgrammingError(
-            f'shard {number}: the shards of "{layout.tables[0].name}" are 0 to {count - 1}',
+            f'shard {number} does not exist: table "{layout.tables[0].name}" has shards 0 to {count - 1}',
             sqlstate="22023",
             hint=_WHICH,
         )
@@ -216,9 +222,9 @@ def _over_groups(layout: Layout) -> Layout:
     if not layout.groups:
         name = layout.tables[0].name
         raise OperationalError(
-            f'every node has all shards of "{name}"',
+            f'table "{name}" is not distributed: every node stores all of its shards',
             sqlstate="55000",
-            hint=f"ALTER TABLE {quote_identifier(name)} ON NODES (…) or ON GROUPS (…) gives them to some.",
+            hint=f"Use ALTER TABLE {quote_identifier(name)} ON NODES (…) or ON GROUPS (…) to distribute it.",
         )
     return layout
 
@@ -227,7 +233,11 @@ def _group(sites: Sites, clause: ShardClause) -> str:
     """The one that stands behind TO, or that of the node. Raises errors.Error."""
     groups = named_groups(sites.context, clause)
     if not groups:
-        raise OperationalError("every node has all shards", sqlstate="55000", hint="SHOW GROUPS lists none.")
+        raise OperationalError(
+            "every node stores all shards",
+            sqlstate="55000",
+            hint="There are no replication groups. See SHOW GROUPS.",
+        )
     return groups[0]
 
 
@@ -276,5 +286,5 @@ def _median(sites: Sites, layout: Layout, among: Sequence[int]) -> Sequence[Valu
 
 def _cannot_split(table: str, shard: int, why: str, hint: str) -> ProgrammingError:
     return ProgrammingError(
-        f'shard {shard} of "{table}" cannot be split so: {why}', sqlstate="22023", hint=hint
+        f'cannot split shard {shard} of table "{table}": {why}', sqlstate="22023", hint=hint
     )

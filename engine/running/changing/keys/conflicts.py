@@ -60,7 +60,7 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
             "Conflict target has to be provided for a DO UPDATE operation when the table has multiple"
             " UNIQUE/PRIMARY KEY constraints",
             sqlstate="42000",
-            hint="Name the columns of one behind ON CONFLICT.",
+            hint="Specify the columns of one constraint after ON CONFLICT.",
         )
     return keys
 

@@ -109,7 +109,7 @@ def _passed_by_copy(gateway: Gateway, blueprint: Blueprint, copy: int) -> Bluepr
     """The rows count for more than a CHECK that they fail by now, as they may if the server has another time zone."""
     for check in failing_checks(gateway, blueprint, lambda home: _copy_on(home, copy)):
         log.warning(
-            'table "%s" is restored without %s, which some of its rows fail', blueprint.table.name, check
+            'restored table "%s" without %s because some of its rows violate it', blueprint.table.name, check
         )
         blueprint = replace(blueprint, columns_sql=blueprint.columns_sql.replace(check, "CHECK(true)"))
     return blueprint
@@ -132,7 +132,7 @@ def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
     with gateway.asking() as connection:
         blueprint = blueprint_of(connection, table, for_its_shards=True)
         if table.name.lower() in blueprint.parents:
-            raise _no_way_back(table, "It refers to itself by a foreign key that DuckDB keeps.")
+            raise _no_way_back(table, "The table has a self-referencing foreign key that DuckDB enforces.")
         if not blueprint.parents:
             _try(gateway, connection, blueprint)
         rows_on = partial(table_on, schema=table.schema, name=table.name)
@@ -140,7 +140,7 @@ def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
             *failing_checks(gateway, blueprint, rows_on),
             *failing_columns(gateway, blueprint, rows_on),
         ):
-            raise _no_way_back(table, f"Some of its rows would not be taken again, because of {what}.")
+            raise _no_way_back(table, f"Some of its rows could not be reinserted because of {what}.")
         names = [*blueprint.parents, *children_of(connection, table)]
     return blueprint, [one for name in names if (one := gateway.catalog.table(table.schema, name))]
 
@@ -161,10 +161,10 @@ def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) ->
 
 def _no_way_back(table: Table, why: str) -> NotSupportedError:
     return NotSupportedError(
-        f'definitions cannot be changed in this transaction: a ROLLBACK could not make "{table.name}" again',
+        f'cannot run DDL in this transaction because ROLLBACK could not restore table "{table.name}"',
         sqlstate="25001",
         detail=why,
-        hint="Change them outside of a transaction.",
+        hint="Run the statement outside a transaction block.",
     )
 
 

@@ -57,9 +57,9 @@ def _prepared(context: Context, transaction: Transaction, statement: Statement) 
     catalog = gateway.catalog
     if any(task.stage is Stage.SWITCHING for task in catalog.resharding.tasks):
         raise OperationalError(
-            "a table is switching to another layout, which a ROLLBACK must not undo",
+            "cannot run DDL in a transaction block while a table is switching to a new layout",
             sqlstate="55006",
-            hint="Run the transaction again in a moment. SHOW TASKS tells what is in the way, if anything is.",
+            hint="Retry the transaction shortly. SHOW TASKS shows whether the switch is blocked.",
             retryable=True,
         )
     levels = uncommitted_of(gateway, transaction).levels if defining.level else ()
@@ -84,7 +84,7 @@ def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Cat
     """
     before = gateway.catalog
     if before.uncommitted is None:
-        raise InternalError("a transaction changes definitions, and the catalog knows nothing of it")
+        raise InternalError("transaction ran DDL that is not recorded in the catalog")
     gone = [table for table in before.ready_tables() if after.table(*table.key) is None]
     uncommitted = with_images(gateway, before.uncommitted, gone, with_rows=True)
     level, now = uncommitted.levels[-1], {one.key: one for one in after.sequences}

@@ -111,8 +111,8 @@ def uncommitted_of(gateway: Gateway, transaction: Transaction) -> Uncommitted:
     uncommitted = gateway.catalog.uncommitted
     if uncommitted is None or uncommitted.transaction != transaction.id:
         raise SerializationError(
-            "the transaction was lost: a new primary has undone its definitions",
-            hint="Nothing of it was committed. Run it again from its beginning.",
+            "transaction aborted: its DDL was rolled back after a failover",
+            hint="Nothing was committed. Retry the transaction.",
         )
     return uncommitted
 

@@ -198,7 +198,7 @@ def change_here(context: Context, sql: str, parameters: Parameters) -> Result:
         text, asked = tables_taken_out(context, numbered, with_others=False)
     if read_by_change(context, text):
         raise NotSupportedError(
-            "this change cannot read tables over groups", hint="Put their rows into a temporary table first."
+            "this write cannot read distributed tables", hint="Copy their rows into a temporary table first."
         )
     try:
         for one in asked:

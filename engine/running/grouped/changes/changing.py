@@ -156,8 +156,8 @@ def _groups_that_change(
 
 def _reads_others() -> NotSupportedError:
     return NotSupportedError(
-        "a change over groups can join tables of the database, and no views, temporary tables or files",
-        hint="Put these into a query in parentheses that names no column of the changed row, or use MERGE.",
+        "a write to a distributed table cannot join views, temporary tables or files",
+        hint="Read them in an uncorrelated subquery, or use MERGE.",
     )
 
 

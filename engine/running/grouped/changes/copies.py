@@ -19,12 +19,12 @@ from ...changing.replaying import unsteady_defaults
 from ...changing.unsteady import unsteady_call
 
 
-def check_steady(text: str, hint: str = "Fetch the value first, and give it as a parameter.") -> None:
+def check_steady(text: str, hint: str = "Fetch the value first, and pass it as a parameter.") -> None:
     """Refuse SQL that calls a volatile function."""
     call = unsteady_call(significant(text))
     if call is not None:
         raise NotSupportedError(
-            f"{call.text} would give each group's copy of the table another value",
+            f"{call.text} would return a different value for each replication group's copy of the table",
             hint=hint,
         )
 
@@ -55,8 +55,9 @@ def _check_defaults(gateway: Gateway, table: Table, defaulted: set[str]) -> None
     columns = [one for one in insertable_columns(gateway, table) if one.column.name.lower() in defaulted]
     if columns and (volatile := unsteady_defaults(gateway, columns)):
         raise NotSupportedError(
-            f'the default of "{min(volatile)}" would give each group\'s copy of the table another value',
-            hint="Give the column a value in the statement.",
+            f'the default of column "{min(volatile)}" would have a different value in each replication '
+            "group's copy of the table",
+            hint="Specify a value for the column in the statement.",
         )
 
 

@@ -37,8 +37,8 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
     fed = _copy(statement, parameters) if is_copy else take_apart(context, statement, parameters)
     if fed is None:
         raise NotSupportedError(
-            f"this form of {statement.kind.value.upper()} cannot read tables over groups",
-            hint="Write it with a SELECT that gives the rows.",
+            f"this form of {statement.kind.value.upper()} cannot read distributed tables",
+            hint="Rewrite it with a SELECT that returns the rows.",
         )
     columns, result = carried_answer(context, fed.query, fed.query_parameters)
     with closing(result), result.fetch_record_batch() as rows:

@@ -63,11 +63,11 @@ def insert(
     text = number_parameters(sql)
     parts = parse_insert(text)
     if parts is None:
-        raise NotSupportedError("this form of INSERT is not understood for a table over groups")
+        raise NotSupportedError("this form of INSERT is not supported for a distributed table")
     if moving_conflict(table.table, parts) is not None:
         raise NotSupportedError(
-            "the shard key of a table over groups cannot be changed: the row would move",
-            hint="Delete the row, and insert it with the other key.",
+            "ON CONFLICT cannot update the shard key of a distributed table",
+            hint="Delete the row, and insert it with the new key.",
         )
     described = described_columns(context.gateway, table.table)
     if parts.is_values and (drawn := with_values(context, described, parts, text)) != text:
@@ -113,7 +113,7 @@ def copy(
         text = number_parameters(readable.text)
         parts = parse_copy(text)
         if parts is None:
-            raise NotSupportedError("this form of COPY is not understood for a table over groups")
+            raise NotSupportedError("this form of COPY is not supported for a distributed table")
         check_parameters(text, given)
         omitted = left_to_sequences(described, parts.columns)
         described = without_defaults(described, omitted)

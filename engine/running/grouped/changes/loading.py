@@ -235,7 +235,7 @@ class _Sending:
         self.count += piece.batch.num_rows if piece.rows is None else len(piece.rows)
         if not lane.put(piece):
             interruption.check()
-            raise self.failure or QueryCanceledError("the statement was cancelled")
+            raise self.failure or QueryCanceledError("the statement was canceled")
 
     def finish(self) -> None:
         """That was all: return when the groups have it. Raises what stopped the sending."""

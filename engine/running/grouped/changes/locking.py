@@ -28,12 +28,13 @@ def lock_tables(
         raise ProgrammingError(
             "LOCK TABLE can only be used in transaction blocks",
             sqlstate="25P01",
-            hint="BEGIN first: the lock lasts to the end of the transaction.",
+            hint="Run BEGIN first. The lock is held until the end of the transaction.",
         )
     groups = {frozenset(one.groups) for one in tables}
     if len(groups) > 1:
         raise NotSupportedError(
-            "LOCK TABLE takes tables that are in the same groups", hint="Lock them one after the other."
+            "LOCK TABLE requires all tables to be in the same replication groups",
+            hint="Lock the tables in separate statements.",
         )
     change_in(sorted(groups.pop()), context, sessions, sql, None, Done())
     return Result((), "LOCK")
@@ -56,7 +57,7 @@ def select_locking(
     analysis = analyse(text, planned_over(context.gateway.catalog, groups))
     if locking is None or analysis is None or len(analysis.refs) != 1 or analysis.others:
         raise NotSupportedError(
-            "a query that locks rows of a table over groups can read nothing else",
+            "a query that locks rows of a distributed table cannot read other tables",
             hint="Lock the rows first, and join them in the next query.",
         )
     (ref,) = analysis.refs
@@ -66,8 +67,8 @@ def select_locking(
     done = Done(ref.table.is_reference)
     if len(groups) > 1 and any(lock.wait is Wait.SKIP for lock in locking.locks):
         raise NotSupportedError(
-            "SKIP LOCKED needs a query whose rows are all in one group",
-            hint="Name the shard key in WHERE.",
+            "SKIP LOCKED is only supported for queries on a single replication group",
+            hint="Add a condition on the shard key to the WHERE clause.",
         )
     change_in(groups, context, sessions, sql, parameters, done)
     if len(groups) == 1 or done.is_copied:

@@ -111,8 +111,8 @@ def merge(
     source = None if parts is None or parts.source is None else relation_name(parts.source.text)
     if parts is None or parts.source is None or parts.source.offset is None or source is None:
         raise NotSupportedError(
-            "this form of MERGE is not understood for a table over groups",
-            hint="Put the source into parentheses, and give it a name.",
+            "this form of MERGE is not supported for a distributed table",
+            hint="Put the source in parentheses, and give it an alias.",
         )
     query = f"{parts.prefix.text}SELECT * FROM {parts.source.text}"
     columns = columns_of_query(context, query, parameters)
@@ -234,9 +234,10 @@ def _check(
             key = keys.get(name, "").lower()
             if not key or _given(insertable, clause, name, columns) not in ((key,), (source.lower(), key)):
                 raise NotSupportedError(
-                    f'MERGE can give the shard key "{name}" of a distributed table only the source column that its'
-                    " condition equates with it",
-                    hint="A row with another key would move to another group: use UPDATE or INSERT for it.",
+                    f'MERGE must set shard key "{name}" of a distributed table to the source column that it '
+                    "is joined on",
+                    hint="A different key could move the row to another replication group. Use UPDATE or INSERT "
+                    "instead.",
                 )
 
 

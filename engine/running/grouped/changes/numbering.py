@@ -38,8 +38,10 @@ def check_may_draw(context: Context, sql: str) -> None:
     """Refuse a text that is about to run on this node, if it would draw from a sequence and this is no primary."""
     if not is_primary(context) and context.at_primary.destinations.draws(context, sql):
         raise NotSupportedError(
-            "this statement about tables over groups cannot draw from a sequence on a node that is not the primary",
-            hint="Ask for the value before: SELECT nextval('name') works on every node. So do defaults.",
+            "cannot allocate sequence values in this statement on distributed tables because this node is "
+            "not the primary",
+            hint="Use a column default, or fetch the value first with SELECT nextval('name'). Both work on every "
+            "node.",
         )
 
 

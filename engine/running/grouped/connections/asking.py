@@ -124,7 +124,7 @@ def _refuse(sessions: GroupSessions, group: str, name: str) -> bool:
             is_decided = _is_decided(free, group, name)
             if is_decided is None:
                 raise OperationalError(
-                    "a transaction over several groups is being settled by somebody else",
+                    "a distributed transaction is being resolved by another session",
                     sqlstate="55006",
                     retryable=True,
                 ) from None

@@ -31,7 +31,7 @@ def open_beside(context: Context, timeout_s: float) -> PrimarySession:
     """A session at the primary, which refuses what it is sent once that is another node. Raises errors.Error."""
     cluster, open_here = context.gateway.cluster, context.gateway.open_session
     if open_here is None:
-        raise InternalError("a database whose statements run has sessions")
+        raise InternalError("cannot open a session on the metadata group")
     if cluster is None:
         return open_here(labelled(context, Client()))
     client = labelled(context, Client(node=cluster.node))

@@ -90,16 +90,16 @@ class PlannedTables:
             table = catalog.table(*one.table.key) if now is None else now.table
             if table is not None and table.layout > one.table.layout:
                 raise MovedPlanError(
-                    f'the rows of "{table.name}" have got another place since the statement was planned',
-                    hint="Run the transaction again from its beginning.",
+                    f'table "{table.name}" was resharded after the statement was planned',
+                    hint="Retry the transaction.",
                 )
             if now is None or (now.groups, now.table.strategy.to_json()) != (
                 one.groups,
                 one.table.strategy.to_json(),
             ):
                 raise OutdatedPlanError(
-                    "a table of this statement was made anew since it was planned",
-                    hint="Run the transaction again from its beginning.",
+                    "a table was recreated after the statement was planned",
+                    hint="Retry the transaction.",
                 )
 
 

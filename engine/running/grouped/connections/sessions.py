@@ -263,9 +263,9 @@ class GroupSessions:
             result.tag == "ROLLBACK" != sql
         ):  # So ends one that has failed, by COMMIT and PREPARE TRANSACTION, too.
             raise OperationalError(
-                f"the transaction has failed in group {quote_identifier(group)}, and was rolled back",
+                f"transaction failed in replication group {quote_identifier(group)} and was rolled back",
                 sqlstate="40000",
-                hint="Run it again from its beginning.",
+                hint="Retry the transaction.",
             )
 
     def roll_back(self, groups: Iterable[str] | None = None) -> None:
@@ -343,8 +343,8 @@ def is_loss(error: Error) -> bool:
 
 def _lost(group: str) -> SerializationError:
     return SerializationError(
-        f"the transaction was lost in group {quote_identifier(group)}, whose primary has changed",
-        hint="Nothing of it was committed. Run it again from its beginning.",
+        f"transaction aborted: the primary of replication group {quote_identifier(group)} has changed",
+        hint="Nothing was committed. Retry the transaction.",
     )
 
 
@@ -358,7 +358,7 @@ def sessions_of(context: Context) -> GroupSessions:
     if context.group_sessions is None:
         if context.gateway.groups is None:
             raise NotSupportedError(
-                "this database has no groups of nodes", hint="CREATE REPLICATION GROUP makes one."
+                "this database has no replication groups", hint="Use CREATE REPLICATION GROUP to create one."
             )
         context.group_sessions = GroupSessions(context, context.gateway.groups)
     return context.group_sessions

@@ -46,7 +46,7 @@ def check(context: Context, one: GroupedTable, statement: Statement) -> None:
             if clause.condition:
                 raise _not_over_groups("a partial unique index")
     elif statement.kind is StatementKind.ALTER and _retypes_integer_key(table, rest):
-        raise _not_over_groups("another type for its shard key")
+        raise _not_over_groups("the type of its shard key changed")
     elif statement.kind is StatementKind.ALTER and (item := item_added(rest)) is not None:
         keys = tuple(key for key in (_unique_key(item),) if key)
         if any(key.deferrable for key in unique_keys_in(item)):
@@ -68,7 +68,9 @@ def _retypes_integer_key(table: Table, rest: list[Lexeme]) -> bool:
 
 
 def _not_over_groups(what: str) -> NotSupportedError:
-    return NotSupportedError(f"a table over groups cannot have {what}", hint="A table ON ALL NODES can.")
+    return NotSupportedError(
+        f"a distributed table cannot have {what}", hint="Use a table ON ALL NODES instead."
+    )
 
 
 def undoing(one: GroupedTable, statement: Statement) -> str:

@@ -200,10 +200,10 @@ def _is_lost(error: Error) -> bool:
 
 def _unfinished(group: str, error: Error) -> OperationalError:
     return OperationalError(
-        f'the change is decided, and group "{group}" could not make it yet',
+        f'the schema change is committed, but replication group "{group}" could not apply it yet',
         sqlstate="40003",
         detail=error.message,
-        hint="It is finished as soon as the group can be reached. Until then statements about the table wait.",
+        hint="It completes when the group is reachable. Until then, statements on the table wait.",
         outcome_known=False,
     )
 
@@ -211,9 +211,9 @@ def _unfinished(group: str, error: Error) -> OperationalError:
 def _changing(one: GroupedTable) -> OperationalError:
     name = one.table.name
     return OperationalError(
-        f'the definition of "{name}" is being changed, and not all groups have the new one yet',
+        f'a schema change of table "{name}" has not been applied in all replication groups yet',
         sqlstate="55006",
-        hint="Try again when all groups can be reached: SHOW GROUPS tells who is there.",
+        hint="Retry when all groups are reachable. SHOW GROUPS shows their state.",
         retryable=True,
     )
 
@@ -229,4 +229,6 @@ def _tag(statement: Statement) -> str:
         case StatementKind.DROP:
             return "DROP INDEX"
         case _:
-            raise NotSupportedError(f"{statement.kind.value.upper()} does not take a table over groups")
+            raise NotSupportedError(
+                f"{statement.kind.value.upper()} is not supported for a distributed table"
+            )

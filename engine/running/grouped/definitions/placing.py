@@ -47,7 +47,7 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     places = sum(map(bool, (clause.groups, clause.nodes, clause.on_all_nodes)))
     if places > 1:
         raise ProgrammingError(
-            "a table is ON GROUPS, ON NODES or ON ALL NODES, not several of them",
+            "cannot specify more than one of ON GROUPS, ON NODES and ON ALL NODES",
             sqlstate="42601",
             position=clause.position,
         )
@@ -96,9 +96,10 @@ def _beside(
     is_there = other is not None or context.gateway.find_table(name) is not None
     if is_there and is_placed and set(named_groups(context, clause)) != set(theirs):
         raise ProgrammingError(
-            f'COLOCATE WITH puts the table where "{name[-1]}" is: on {", ".join(theirs) or "all nodes"}',
+            f'ON clause conflicts with COLOCATE WITH: table "{name[-1]}" is on '
+            f"{', '.join(theirs) or 'all nodes'}",
             sqlstate="42P17",
-            hint="Leave the ON clause out.",
+            hint="Omit the ON clause.",
             position=clause.position,
         )
     return theirs
@@ -132,10 +133,12 @@ def _known(context: Context, clause: ShardClause) -> tuple[str, ...]:
     for group in clause.groups:
         if group.lower() not in spelled:
             raise ProgrammingError(
-                f'there is no group "{group}"',
+                f'replication group "{group}" does not exist',
                 sqlstate="42704",
                 position=clause.position,
-                hint=f"There are {', '.join(known)}." if known else "CREATE REPLICATION GROUP makes one.",
+                hint=f"The groups are: {', '.join(known)}."
+                if known
+                else "Use CREATE REPLICATION GROUP to create one.",
             )
     return tuple(spelled[group.lower()] for group in clause.groups)
 
@@ -147,10 +150,10 @@ def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
     for node in clause.nodes:
         if node not in known:
             raise ProgrammingError(
-                f'there is no node "{node}"',
+                f'node "{node}" does not exist',
                 sqlstate="42704",
                 position=clause.position,
-                hint=f"There are {', '.join(known)}.",
+                hint=f"The nodes are: {', '.join(known)}.",
             )
     replication = Replication(context.gateway, context.run)
     replicas = replicas_of(cluster.configuration()["replicas"]) or _REPLICAS

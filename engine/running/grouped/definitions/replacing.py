@@ -45,10 +45,11 @@ def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTa
         if gateway.catalog.uncommitted is not None:
             raise  # Nothing is decided before its transaction commits.
         raise OperationalError(
-            f'"{table.name}" is replaced, and not all groups have put the new table in its place yet',
+            f'table "{table.name}" was replaced, but not all replication groups have switched to the new '
+            "table yet",
             sqlstate="40003",
             detail=error.message,
-            hint="It is finished as soon as they can be reached. Until then statements about the table wait.",
+            hint="The switch completes when they are reachable. Until then, statements on the table wait.",
             outcome_known=False,
         ) from None
     gateway.views.show_over_groups([after])

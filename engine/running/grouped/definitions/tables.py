@@ -104,16 +104,19 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
 def _check(made: CreateTable) -> None:
     groups, position = made.clause.groups, made.clause.position
     if len(set(groups)) < len(groups):
-        raise ProgrammingError("a group is named twice", sqlstate="42701", position=position)
+        raise ProgrammingError(
+            "replication group specified more than once", sqlstate="42701", position=position
+        )
     if made.clause.shards is not None and made.clause.shards < len(groups):
         raise ProgrammingError(
-            f"SHARDS {made.clause.shards} are too few for {len(groups)} groups: each has one at least",
+            f"SHARDS {made.clause.shards} is too few for {len(groups)} replication groups: each group needs "
+            "at least one shard",
             sqlstate="42P17",
             position=position,
         )
     if made.temporary:
         raise NotSupportedError(
-            "a temporary table cannot be over groups", hint="Leave TEMPORARY out.", position=position
+            "a temporary table cannot be distributed", hint="Omit TEMPORARY.", position=position
         )
 
 
@@ -135,10 +138,10 @@ def _create(
     made = replace(made, clause=replace(made.clause, shards=_count(made, has_key=bool(shape.primary_key))))
     strategy = strategy_of(gateway, context.connections.gateway, made, shape)
     if strategy.kind == "reference":
-        check_steady(made.columns_sql, hint="Leave that out, and give the value in each INSERT.")
+        check_steady(made.columns_sql, hint="Remove the expression, and specify the value in each INSERT.")
     elif strategy.shard_count < len(groups):
         raise ProgrammingError(
-            f"the clause makes {strategy.shard_count} shards, too few for {len(groups)} groups",
+            f"the clause defines {strategy.shard_count} shards, too few for {len(groups)} replication groups",
             sqlstate="42P17",
             position=made.clause.position,
         )

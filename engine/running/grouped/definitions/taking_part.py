@@ -43,12 +43,12 @@ def take_part(context: Context, groups: Iterable[str]) -> None:
     transaction, sessions = context.connections.transactions.explicit, sessions_of(context)
     if transaction is None:
         return
-    transaction.check_may_write("changes of definitions")
+    transaction.check_may_write("DDL")
     if transaction.isolation is Isolation.REPEATABLE_READ:
         raise NotSupportedError(
-            "tables over groups cannot be defined in a REPEATABLE READ transaction",
+            "DDL on distributed tables is not supported in a REPEATABLE READ transaction",
             sqlstate="25001",
-            hint="READ COMMITTED and SERIALIZABLE can.",
+            hint="Use READ COMMITTED or SERIALIZABLE.",
         )
     for group in sorted(set(groups)):
         if not any(group in one.groups for one in context.gateway.catalog.grouped.values()):

@@ -24,6 +24,6 @@ def tell_missing(context: Context, statement: Statement, error: Error) -> None:
             for number, group in enumerate(groups_of(one))
             if f'the group "{group}"' in error.message
         ]
-        told = f"The group keeps {', '.join(dict.fromkeys(shards))}."
+        told = f"The group stores {', '.join(dict.fromkeys(shards))}."
         if shards and told not in (error.detail or ""):  # A statement may run others.
             error.detail = f"{error.detail or ''}\n{told}".strip()

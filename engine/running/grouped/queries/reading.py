@@ -167,7 +167,7 @@ def run_query(
         is_alone = context.connections.transactions.explicit is None
         if not planned.plan.is_bound or not is_alone or error.sqlstate not in _NOT_BOUND:
             raise
-        log.warning("a distributed plan has failed, and the query is run without it: %s", error.message)
+        log.warning("distributed plan failed, running the query without it: %s", error.message)
         planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
         return _first_rows(context, sessions, planned, sql, parameters)
 
@@ -205,9 +205,9 @@ def _as_told(error: Error) -> Error:
     if error.sqlstate not in ("08001", "08006"):
         return error
     return _ReaderLostError(
-        "a node was lost that read for this query",
+        "a node running part of this query became unreachable",
         detail=error.message,
-        hint="Send the query again: another node of its group will read.",
+        hint="Retry the query. Another node of the same replication group will be used.",
     )
 
 

@@ -34,11 +34,11 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
     changed = sessions.changed | ({HOME} if takes_part(context) else set())
     steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
     if left := carry_out(steps, partial(_ask, context, sessions)):
-        names = ", ".join(group or "the tables that are not over groups" for group in left)
+        names = ", ".join(group or "the metadata group" for group in left)
         context.notices.append(
             Notice(
-                f"the transaction is committed, and cannot be seen yet in {names}",
-                detail="These cannot be reached. They commit when they can.",
+                f"the transaction is committed, but is not yet visible in {names}",
+                detail="These groups are unreachable. They apply the commit when they are reachable again.",
                 severity="WARNING",
             )
         )
@@ -51,9 +51,9 @@ def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> object:
     sql = f"PREPARE TRANSACTION {quote_string(wanted.name)}" if isinstance(wanted, Prepare) else "COMMIT"
     if transact_at_home(context, sql).tag == "ROLLBACK":
         raise OperationalError(
-            "the transaction has failed, and was rolled back",
+            "transaction failed and was rolled back",
             sqlstate="40000",
-            hint="Run it again from its beginning.",
+            hint="Retry the transaction.",
         )
     return None
 

@@ -71,9 +71,9 @@ def end_deadlocks(context: Context) -> int:
         if who in again and again[who] == waits[who] and _victim(again, who) == who:
             running[who].give_up(
                 QueryCanceledError(
-                    "deadlock detected over several groups",
+                    "deadlock detected across replication groups",
                     sqlstate="40P01",
-                    hint="Run the transaction again from its beginning.",
+                    hint="Retry the transaction.",
                     retryable=True,
                 )
             )

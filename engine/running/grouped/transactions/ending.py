@@ -111,12 +111,12 @@ def _check_prepares(sessions: GroupSessions, transaction: Transaction, name: str
         raise ProgrammingError(
             f'transaction identifier "{name}" is reserved',
             sqlstate="42939",
-            hint=f'Those that begin with "{PREFIX}" are of commits over groups.',
+            hint=f'Identifiers that begin with "{PREFIX}" are reserved for distributed commits.',
         )
     if sessions.changed or (sessions.begun and transaction.isolation is Isolation.SERIALIZABLE):
         raise NotSupportedError(
-            "a transaction that has changed or locked tables over groups cannot be prepared by name",
-            hint="COMMIT it.",
+            "cannot PREPARE a transaction that has modified or locked distributed tables",
+            hint="Use COMMIT instead.",
         )
 
 

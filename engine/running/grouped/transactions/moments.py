@@ -86,7 +86,8 @@ def _read_together(
         _read_apart(context, lent, groups)
         context.notices.append(
             Notice(
-                "the groups were not read as of one moment, and may show a part of a transaction",
+                "could not take a consistent snapshot across replication groups: the result may include part "
+                "of a transaction",
                 detail=error.message,
                 severity="WARNING",
             )
@@ -230,6 +231,6 @@ def left_out(group: str) -> SerializationError:
     """That a REPEATABLE READ transaction has no snapshot of a group, or of HOME."""
     name = "the primary" if group == HOME else f"group {quote_identifier(group)}"
     return SerializationError(
-        f"{name} could not be reached when the transaction began",
-        hint="Run the transaction again from its beginning.",
+        f"{name} was unreachable when the transaction began",
+        hint="Retry the transaction.",
     )

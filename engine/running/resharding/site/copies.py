@@ -279,7 +279,7 @@ def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.Recor
 
 def _check_cell(leg: Leg, cell: int) -> None:
     if cell == KEPT_PLACE:
-        raise outdated("rows have come that were thought to stay where they are")
+        raise outdated("found rows to move that were expected to stay in place")
     if cell == NO_PLACE:
         raise placeless(leg.table)
 

@@ -102,9 +102,9 @@ def serve(context: Context, parameters: Parameters) -> Result:
 
 def _not_for_clients() -> ProgrammingError:
     return ProgrammingError(
-        "RESHARD STEP is what tasks send to the databases of groups",
+        "RESHARD STEP is reserved for internal use by resharding tasks",
         sqlstate="42501",
-        hint="HELP ALTER TABLE tells how rows get another place.",
+        hint="See HELP ALTER TABLE for how to reshard a table.",
     )
 
 
@@ -245,7 +245,7 @@ class Site:
         locks, session = self._gateway.transactions.locks, self._context.connections.transactions.session
         with shadows.changing_catalog(self._gateway):
             if self._gateway.catalog.uncommitted is not None:
-                return "a transaction has changed definitions"
+                return "a transaction has uncommitted DDL"
             try:
                 locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
             except LockTimeoutError as error:
@@ -303,7 +303,7 @@ class Site:
         if claim is None or claim.epoch != self._epoch or not claim.watch.is_whole:
             raise _superseded()
         if claim.versions != self._versions():
-            raise outdated("a definition has changed")
+            raise outdated("the schema has changed")
         return claim
 
     def _check_may_make(self) -> None:
@@ -324,13 +324,13 @@ class Site:
     def _shadow(self) -> Shadow:
         shadow = self._gateway.catalog.resharding.shadow(self._task)
         if shadow is None:
-            raise outdated("its shadows are gone")
+            raise outdated("its shadow tables no longer exist")
         return shadow
 
     def _tables(self, names: Sequence[TableKey]) -> list[Table]:
         tables = [table for name in names if (table := self._gateway.catalog.table(*name)) is not None]
         if len(tables) < len(names):
-            raise outdated("a table is gone")
+            raise outdated("a table no longer exists")
         return tables
 
     def _keep(self, shadow: Shadow) -> None:
@@ -344,7 +344,7 @@ class Site:
 
 def _superseded() -> OperationalError:
     return OperationalError(
-        "another primary has taken over since this attempt of the task began",
+        "the primary has changed since this attempt of the task began",
         sqlstate="40001",
         retryable=True,
     )

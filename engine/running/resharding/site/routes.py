@@ -153,8 +153,8 @@ def outdated(why: str) -> OperationalError:
 def placeless(table: Table) -> NoShardError:
     """That a layout cannot be."""
     return NoShardError(
-        f'"{table.name}" has rows that no shard of that layout takes',
-        hint="Give it a last range MAXVALUE or a DEFAULT SHARD, or delete these rows. The table is as it was.",
+        f'table "{table.name}" has rows that do not belong to any shard of the new layout',
+        hint="Add a final MAXVALUE range or a DEFAULT SHARD, or delete these rows. The table was not changed.",
     )
 
 
