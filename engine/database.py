@@ -85,9 +85,9 @@ class Database:
         """
         if isinstance(path, str) and "://" in path:
             raise ProgrammingError(
-                "a database in this process has a directory, and no URL",
+                "an embedded database is opened by directory, not by URL",
                 sqlstate="22023",
-                hint="duckraft.connect() takes the URL of a server.",
+                hint="Use duckraft.connect() to connect to a server by URL.",
             )
         directory = None if path is None or str(path) == ":memory:" else Path(path)
         return cls(

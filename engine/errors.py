@@ -245,7 +245,7 @@ def as_error(error: Exception) -> Error:
     if isinstance(error, Error):
         return error
     if isinstance(error, RecursionError):
-        return ProgrammingError("the statement nests too deep", sqlstate="54001")
+        return ProgrammingError("statement is too deeply nested", sqlstate="54001")
     detail = None
     if os.environ.get("DUCKRAFT_DEBUG"):
         import traceback
@@ -254,7 +254,7 @@ def as_error(error: Exception) -> Error:
     return InternalError(
         f"{type(error).__name__}: {error}",
         detail=detail,
-        hint="This is a bug in duckraft. Please report it with what DUCKRAFT_DEBUG=1 prints.",
+        hint="This is a bug in duckraft. Please report it with the output of DUCKRAFT_DEBUG=1.",
     )
 
 

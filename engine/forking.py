@@ -55,10 +55,10 @@ def _do_nothing() -> None:
 
 def _forked() -> InterfaceError:
     return InterfaceError(
-        "the process that opened this was forked, and only the parent can use it: connect anew in the child, or start"
-        " it by spawn",
+        "cannot use this object in a forked process: open a new connection in the child, or use the spawn "
+        "start method",
         sqlstate="08003",
-        hint="A database directory belongs to one process at a time; `duckraft serve` makes it one for several.",
+        hint="Only one process at a time can open a database directory. Use `duckraft serve` to share it.",
     )
 
 

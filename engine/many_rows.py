@@ -109,7 +109,9 @@ def _fires_by_statement(session: Any, head: str) -> bool:
 def _changed(result: Result) -> int:
     if result.columns:
         result.close()
-        raise ProgrammingError("executemany is for statements that give no rows", sqlstate="42601")
+        raise ProgrammingError(
+            "executemany cannot be used with statements that return rows", sqlstate="42601"
+        )
     return max(result.rowcount, 0)
 
 

@@ -67,11 +67,19 @@ def restore(
     the moment. follow: the copy is a standby, which goes on with all that comes into the archive.
     """
     if to is not None and before is not None:
-        raise DataError("a restore goes to one moment", sqlstate="22023", hint="Leave to or before out.")
+        raise DataError(
+            "cannot specify more than one recovery target",
+            sqlstate="22023",
+            hint='Specify either "to" or "before".',
+        )
     key = None if key_file is None else os.fspath(key_file)
     if follow:
         if to is not None or before is not None:
-            raise DataError("a standby stops at no moment", sqlstate="22023", hint="Leave to and before out.")
+            raise DataError(
+                "cannot specify a recovery target for a standby",
+                sqlstate="22023",
+                hint='Omit "to" and "before".',
+            )
         return make_standby(
             os.fspath(archive),
             Path(path),

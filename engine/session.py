@@ -133,13 +133,13 @@ class Session:
         if self._closed:
             raise InterfaceError("the session is closed")
         if not isinstance(sql, str):
-            raise TypeError(f"a statement is a text, not {type(sql).__name__}")
+            raise TypeError(f"statement must be a str, not {type(sql).__name__}")
         is_translated, written = written is not None, sql if written is None else written
         running = self._begin(written, parameters)
         execution = self.context.execution
         try:
             if self._closed:
-                raise InterfaceError("the session was closed meanwhile")
+                raise InterfaceError("the session was closed concurrently")
             running.enter()
             self.context.wants_arrow = arrow
             if self._open is not None:
@@ -336,7 +336,7 @@ class Session:
         shard = queries.known_shard(self.context, sql, parameters)
         if shard is not None:
             version = self.context.gateway.catalog.version
-            return Plan(Tier.ROUTE, "a known shape of statement", (), version, shard)
+            return Plan(Tier.ROUTE, "cached statement shape", (), version, shard)
         return queries.plan(self.context, sql, parameters)
 
     def describe(self, sql: str, declared: Sequence[str | None] = ()) -> Described:

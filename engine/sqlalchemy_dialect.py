@@ -149,9 +149,9 @@ class DuckraftDialect(Reflection, DefaultDialect):
         unknown = [*(["user"] if url.username else []), *sorted(options.keys() - _EMBEDDED_OPTIONS)]
         if unknown:
             raise dbapi.ProgrammingError(
-                f"{unknown[0]}: a database in this process has no such option",
+                f"option {unknown[0]} is not supported for an embedded database",
                 sqlstate="22023",
-                hint="For a database on a server, name the host: duckraft://USER@HOST:PORT.",
+                hint="To connect to a server, specify the host: duckraft://USER@HOST:PORT.",
             )
         for name in ("shards", "threads"):
             if name in options:

@@ -24,9 +24,9 @@ def start_thread(
         thread.start()
     except (RuntimeError, MemoryError) as error:
         raise OperationalError(
-            "the system has no room for another thread",
+            "could not start a new thread",
             sqlstate="53000",
-            hint="End some sessions, or allow the process more threads or memory.",
+            hint="Close some sessions, or raise the thread or memory limit of the process.",
             retryable=True,
         ) from error
     return thread

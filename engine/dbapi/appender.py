@@ -34,7 +34,7 @@ class Appender:
     def append_row(self, *values: Any) -> None:
         """One more row: a value for each column."""
         if len(values) != self._width:
-            raise InvalidInputException(f"a row has {self._width} values, not {len(values)}")
+            raise InvalidInputException(f"expected {self._width} values per row, got {len(values)}")
         self._waiting.append(values)
 
     def append_rows(self, rows: Iterable[Sequence[Any]]) -> None:
@@ -51,15 +51,17 @@ class Appender:
 
         if not hasattr(rows, "__arrow_c_stream__"):
             raise InvalidInputException(
-                f"a {type(rows).__name__} has no rows of Arrow",
-                hint="Give a Table, RecordBatch or RecordBatchReader, or take append_rows().",
+                f"cannot read Arrow data from an object of type {type(rows).__name__}",
+                hint="Pass a Table, RecordBatch or RecordBatchReader, or use append_rows().",
             )
         try:
             table = pa.table(rows)
         except (pa.ArrowInvalid, pa.ArrowTypeError) as error:
-            raise InvalidInputException(f"a {type(rows).__name__} cannot be read as rows: {error}") from None
+            raise InvalidInputException(
+                f"could not read rows from an object of type {type(rows).__name__}: {error}"
+            ) from None
         if table.num_columns != self._width:
-            raise InvalidInputException(f"a row has {self._width} values, not {table.num_columns}")
+            raise InvalidInputException(f"expected {self._width} values per row, got {table.num_columns}")
         if table.num_rows:
             self._waiting.append(table)
 

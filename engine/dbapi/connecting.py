@@ -49,7 +49,7 @@ def connect(
     autocommit: as the attribute of `Connection`. Raises OperationalError subclasses that name the file and what to do.
     """
     if path is not None and database is not None:
-        raise InvalidInputException("path and database are two names for one argument")
+        raise InvalidInputException("cannot specify both path and database")
     place = path if database is None else database
     options: dict[str, Any] = {"shards": shards, "threads": threads, "memory_limit": memory_limit}
     if place == DEFAULT:
@@ -90,7 +90,7 @@ def connection_to(
 def _is_read_only(read_only: bool, settings: Mapping[str, Any]) -> bool:
     mode = str(settings.get("access_mode", "automatic")).lower()
     if mode not in ("automatic", "read_only", "read_write"):
-        raise InvalidInputException(f"access_mode is automatic, read_only or read_write, not {mode}")
+        raise InvalidInputException(f"access_mode must be automatic, read_only or read_write, not {mode}")
     return read_only or mode == "read_only"
 
 
@@ -99,9 +99,9 @@ def _opened(place: str | Path | None, options: Mapping[str, Any], *, must_be_the
         return Database.open(None, **options)
     if must_be_there and not str(place).startswith(IN_MEMORY) and not any(Path(place).glob("*")):
         raise OperationalError(
-            f"there is no database in {place} to be read",
+            f"cannot open {place} read-only: the database does not exist",
             sqlstate="58P01",
-            hint="Without read_only a new one is made.",
+            hint="Omit read_only to create a new database.",
         )
     return Share(place, options)
 
@@ -119,7 +119,7 @@ def set_default_connection(connection: Connection) -> None:
     """Have the module's functions work on this one."""
     global _default
     if not isinstance(connection, Connection):
-        raise InvalidInputException(f"a connection is expected, not a {type(connection).__name__}")
+        raise InvalidInputException(f"expected a connection, got {type(connection).__name__}")
     with _lock:
         _default = connection
 

@@ -136,7 +136,7 @@ class Connection(Further, Fetching):
         self._check_open()
         if self.in_transaction:
             raise ProgrammingError(
-                "autocommit cannot change inside a transaction",
+                "cannot change autocommit inside a transaction",
                 sqlstate="25001",
                 hint="Commit or roll back first.",
             )
@@ -293,7 +293,7 @@ class Connection(Further, Fetching):
         self._check_open()
         if self._last is None:
             raise ProgrammingError(
-                "no rows wait: execute() was not the last call that ran a statement", sqlstate="24000"
+                "no result to fetch: the last statement was not run with execute()", sqlstate="24000"
             )
         self._last = with_rows(self._last)
         return self._last

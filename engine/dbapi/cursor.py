@@ -171,5 +171,5 @@ class Cursor(Fetching):
     def _rows(self) -> Result:
         self._check_open()
         if self._result is None or not self._result.columns:
-            raise ProgrammingError("the last statement gave no rows", sqlstate="24000")
+            raise ProgrammingError("the last statement did not return rows", sqlstate="24000")
         return self._result

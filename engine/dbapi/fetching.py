@@ -58,7 +58,7 @@ class Fetching(ABC):
         """
         wanted = self.arraysize if size is None else size
         if not isinstance(wanted, int) or wanted < 0:
-            raise ProgrammingError(f"{wanted!r} is no number of rows", sqlstate="22023")
+            raise ProgrammingError(f"invalid number of rows: {wanted!r}", sqlstate="22023")
         with self._lock:
             result, rows = self._rows(), list[Row]()
             while len(rows) < wanted and (more := result.fetchmany(wanted - len(rows))):
@@ -108,7 +108,7 @@ class Fetching(ABC):
     def fetch_df_chunk(self, vectors_per_chunk: int = 1, *, date_as_object: bool = False) -> Any:
         """As `df`, for the next so many times 2,048 rows; without rows at the end."""
         if not isinstance(vectors_per_chunk, int) or vectors_per_chunk < 0:
-            raise ProgrammingError(f"{vectors_per_chunk!r} is no number of vectors", sqlstate="22023")
+            raise ProgrammingError(f"invalid number of vectors: {vectors_per_chunk!r}", sqlstate="22023")
         with self._lock:
             count = vectors_per_chunk * BATCH_ROWS
             return frames.to_pandas(self._rows(), date_as_object=date_as_object, count=count)

@@ -50,8 +50,8 @@ class Functions:
         """Have a name mean a function. parameters, options: as DuckDB's `create_function` takes them."""
         if not isinstance(self._session, Session):
             raise NotSupportedError(
-                "create_function() is for a database in this process: a server cannot call into its client",
-                hint="Write a macro (CREATE MACRO), or apply the function to a DataFrame, as by relation.map().",
+                "create_function() is only supported for an embedded database",
+                hint="Use CREATE MACRO, or apply the function to a DataFrame, for example with relation.map().",
             )
         places = ", ".join(f"argument_{number}" for number in range(_count(function, parameters)))
         types = None if parameters is None else list(parameters)
@@ -79,8 +79,8 @@ class Functions:
             name = called.name[-1]
             if called.sort is Sort.FUNCTION and folded(name) in self.owners:
                 raise NotSupportedError(
-                    f'"{name}" is a function of this program, and would not be there when this definition is used',
-                    hint="Write CREATE TEMP VIEW or CREATE TEMP MACRO, or keep its values by CREATE TABLE … AS.",
+                    f'cannot use Python function "{name}" in a permanent definition',
+                    hint="Use CREATE TEMP VIEW or CREATE TEMP MACRO, or store its results with CREATE TABLE … AS.",
                 )
 
     def run_once(self, sql: str, result: Result) -> None:
@@ -101,7 +101,7 @@ class Functions:
     def remove(self, name: str) -> None:
         """Undo that."""
         if folded(name) not in self.owners:
-            raise InvalidInputException(f'create_function() has made no function "{name}"')
+            raise InvalidInputException(f'function "{name}" was not created with create_function()')
         self._session.execute(f"DROP MACRO IF EXISTS temp.main.{quote_identifier(name)}")
         self._forget(name)
 
@@ -125,7 +125,7 @@ def _count(function: Callable[..., Any], parameters: Sequence[Any] | None) -> in
         found = None
     if found is None or any(one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD) for one in found):
         raise InvalidInputException(
-            f"it is not known how many arguments {function!r} takes",
-            hint="Give their types as parameters.",
+            f"could not determine the number of arguments of {function!r}",
+            hint="Specify the argument types in parameters.",
         )
     return len(found)

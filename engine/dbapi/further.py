@@ -19,9 +19,9 @@ from .relations.sources import Sources
 if TYPE_CHECKING:
     from .connection import Connection
 
-_NO_FILE_SYSTEMS = "Read the file with pyarrow or pandas, and name the table or DataFrame in SQL."
-_NO_PROFILES = "Take EXPLAIN ANALYZE, or relation.explain('analyze')."
-_NO_STATEMENTS = "execute() takes a text with several statements."
+_NO_FILE_SYSTEMS = "Read the file with pyarrow or pandas, and reference the table or DataFrame in SQL."
+_NO_PROFILES = "Use EXPLAIN ANALYZE or relation.explain('analyze')."
+_NO_STATEMENTS = "execute() accepts a string with multiple statements."
 
 
 class Further(Sources):
@@ -29,12 +29,12 @@ class Further(Sources):
 
     register_filesystem, unregister_filesystem = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
     list_filesystems, filesystem_is_registered = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
-    query_appender = Missing("Take executemany(), or name a DataFrame in the statement.")
+    query_appender = Missing("Use executemany(), or reference a DataFrame in the statement.")
     enable_profiling, disable_profiling = Missing(_NO_PROFILES), Missing(_NO_PROFILES)
     get_profiling_information = Missing(_NO_PROFILES)
-    tf = Missing("Take fetchnumpy().")
+    tf = Missing("Use fetchnumpy().")
     extract_statements = Missing(_NO_STATEMENTS)
-    abort, complete = Missing("Take interrupt()."), Missing("Take fetchall().")
+    abort, complete = Missing("Use interrupt()."), Missing("Use fetchall().")
 
     array_type, list_type = staticmethod(type_makers.array_type), staticmethod(type_makers.list_type)
     struct_type = row_type = staticmethod(type_makers.struct_type)
@@ -43,7 +43,7 @@ class Further(Sources):
         staticmethod(type_makers.decimal_type),
         staticmethod(type_makers.string_type),
     )
-    enum_type = Missing("Take sqltype(\"ENUM ('a', 'b')\").")
+    enum_type = Missing("Use sqltype(\"ENUM ('a', 'b')\").")
 
     def register(self, view_name: str, python_object: object) -> Connection:
         """Have this connection's SQL know a DataFrame, something of Arrow or a relation by a name."""
@@ -63,7 +63,7 @@ class Further(Sources):
         """What takes rows for a table one by one. columns: for which it takes values, if not for all."""
         if action != "insert" or key is not None:
             raise NotSupportedError(
-                "an appender only inserts", hint="Take executemany() with the statement that you need."
+                "an appender only supports inserts", hint="Use executemany() for other statements."
             )
         return Appender(self._self, table, columns)
 

@@ -23,7 +23,7 @@ def ingest(
     """
     if mode not in _MODES:
         raise ProgrammingError(
-            f"{mode!r} is no mode", sqlstate="22023", hint=f"There are {', '.join(_MODES)}."
+            f"invalid mode {mode!r}", sqlstate="22023", hint=f"Valid modes are: {', '.join(_MODES)}."
         )
     name = ".".join(map(quote_identifier, [*filter(None, ["temp"] if temporary else within), table]))
     kind = "TEMP TABLE" if temporary else "TABLE"

@@ -124,7 +124,8 @@ class Lender:
             raise ProgrammingError(
                 f'a table or view "{name}" already exists',
                 sqlstate="42P07",
-                hint="Drop it first: a view over a frame is its connection's alone, and replaces only its like.",
+                hint="Drop it first. A view over a DataFrame is local to its connection and can only replace "
+                "another such view.",
             )
         self.unregister(name)
         self.relations[folded(name)] = Registered(relation, is_view=True)
@@ -157,9 +158,9 @@ class Lender:
 def no_frame(value: object) -> ProgrammingError:
     """That something cannot be read as a table."""
     return ProgrammingError(
-        f"a {type(value).__name__} cannot be read as a table",
+        f"cannot read an object of type {type(value).__name__} as a table",
         sqlstate="22023",
-        hint="Give a DataFrame of pandas or polars, something of Arrow, arrays of NumPy, or a relation.",
+        hint="Pass a pandas or Polars DataFrame, an Arrow object, NumPy arrays or a relation.",
     )
 
 
@@ -167,9 +168,9 @@ def _check_differ(frames: Frames) -> None:
     names = list(map(folded, frames))
     if alike := [name for name in frames if names.count(folded(name)) > 1]:
         raise ProgrammingError(
-            f"SQL cannot tell these variables apart, since it ignores case: {', '.join(alike)}",
+            f"variable names are ambiguous because SQL is case-insensitive: {', '.join(alike)}",
             sqlstate="42710",
-            hint="Give one of them another name by register().",
+            hint="Use register() to give one of them a different name.",
         )
 
 
@@ -185,8 +186,9 @@ def _check_does_not_keep(statement: Statement, frames: Frames) -> None:
     ):
         name = next(iter(frames))
         raise NotSupportedError(
-            f'"{name}" is a variable of this program, and would not be there when this definition is used',
-            hint=f"Copy its rows by CREATE TABLE … AS FROM {name}, or write CREATE TEMP VIEW with another name.",
+            f'cannot use Python variable "{name}" in a permanent definition',
+            hint=f"Copy its rows with CREATE TABLE … AS FROM {name}, or use CREATE TEMP VIEW with a different "
+            "name.",
         )
 
 

@@ -27,21 +27,21 @@ _OF_EXPRESSIONS = (
 _NOT_OF_THE_MODULE = frozenset(
     {"arraysize", "autocommit", "database", "in_transaction", "keep_definitions", "session", "shows_progress"}
 )
-_AS_FUNCTION = 'Take fn("{}", …).over(…).'
+_AS_FUNCTION = 'Use fn("{}", …).over(…).'
 _MISSING = {
     **{name: _AS_FUNCTION.format(name) for name in ("row_number", "rank", "dense_rank", "ntile")},
     **{name: _AS_FUNCTION.format(name) for name in ("lag", "lead", "first_value", "last_value")},
     **dict.fromkeys(
-        ("tokenize", "token_type", "Statement", "StatementType"), "Take that of the module duckdb."
+        ("tokenize", "token_type", "Statement", "StatementType"), "Import it from the duckdb module."
     ),
-    **dict.fromkeys(("CSVLineTerminator", "RenderMode"), "Give a str in its place."),
+    **dict.fromkeys(("CSVLineTerminator", "RenderMode"), "Pass a str instead."),
     **dict.fromkeys(
-        ("ExpectedResultType", "DBAPITypeObject", "build_info"), "Take that of the module duckdb."
+        ("ExpectedResultType", "DBAPITypeObject", "build_info"), "Import it from the duckdb module."
     ),
-    "value": "Value and its subclasses are members of duckraft itself.",
-    "version": "Take duckraft.__version__, or SELECT version() for DuckDB's.",
-    "when": "Take CaseExpression(condition, value).",
-    "experimental": "For Spark, take a connection's partitions().",
+    "value": "Import Value and its subclasses directly from duckraft.",
+    "version": "Use duckraft.__version__, or SELECT version() for the DuckDB version.",
+    "when": "Use CaseExpression(condition, value).",
+    "experimental": "For Spark, use the connection's partitions() method.",
 }
 
 
@@ -79,7 +79,7 @@ def _both_ways(name: str) -> Callable[..., Any]:
         return connection.from_df(frame)
 
     function.__name__ = function.__qualname__ = name
-    function.__doc__ = f"The relation of a frame; without one, `Connection.{name}`."
+    function.__doc__ = f"Create a relation from a DataFrame, or call `Connection.{name}` if none is given."
     return function
 
 

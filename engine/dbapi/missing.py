@@ -13,7 +13,7 @@ class MissingError(NotSupportedError, AttributeError):
 
 def missing(name: str, hint: str) -> MissingError:
     """The error for a member. Its hint is in the message too, which is all that a traceback shows."""
-    return MissingError(f"duckraft does not have DuckDB's {name}. {hint}", hint=hint)
+    return MissingError(f"duckraft does not support DuckDB's {name}. {hint}", hint=hint)
 
 
 class Missing:

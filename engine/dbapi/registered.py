@@ -56,14 +56,16 @@ def check_targets(statement: Statement, relations: Relations) -> None:
         name = _meant(target, relations)
         if name is None or (is_made and ended_by(statement, relations)):
             continue
-        hint = "End it first, by unregister() or by a DROP VIEW of it alone."
+        hint = "Remove it first with unregister() or a separate DROP VIEW."
         if not is_made:
             raise ProgrammingError(
-                f'"{target[-1]}" is a relation of this connection, not a table', sqlstate="42809", hint=hint
+                f'"{target[-1]}" is a relation registered on this connection, not a table',
+                sqlstate="42809",
+                hint=hint,
             )
         if statement.is_temporary or relations[name].is_view:
             raise ProgrammingError(
-                f'"{target[-1]}" already exists, as a relation of this connection',
+                f'"{target[-1]}" already exists as a relation registered on this connection',
                 sqlstate="42P07",
                 hint=hint,
             )

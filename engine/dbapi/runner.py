@@ -242,7 +242,7 @@ def _messages(notices: list[Notice]) -> list[Message]:
 def _checked(sql: str) -> str:
     """The text of a statement. Raises ProgrammingError (42601) for what is no text."""
     if not isinstance(sql, str):
-        raise ProgrammingError(f"a statement is a str, not {type(sql).__name__}", sqlstate="42601")
+        raise ProgrammingError(f"statement must be a str, not {type(sql).__name__}", sqlstate="42601")
     return sql
 
 
@@ -261,7 +261,7 @@ def _given(parameters: Parameters) -> Parameters:
 
 def _no_parameters(given: object) -> ProgrammingError:
     return ProgrammingError(
-        f"parameters are a sequence for ? and $1, a mapping for $name, not {type(given).__name__}",
+        f"parameters must be a sequence for ? and $1, or a mapping for $name, not {type(given).__name__}",
         sqlstate="22023",
-        hint="Of a single value write [value].",
+        hint="Pass a single value as [value].",
     )

@@ -124,9 +124,9 @@ def _opened(shared: _Shared, path: str | Path | None, options: Mapping[str, Any]
     for name, value in options.items():
         if value is not None and value != has[name]:
             raise ConnectionException(
-                f"this process has the database open with {name}={has[name]!r}, not {value!r}",
+                f"the database is already open in this process with {name}={has[name]!r}, not {value!r}",
                 sqlstate="08001",
-                hint=f"Leave {name} out, or close the other connections first.",
+                hint=f"Omit {name}, or close the other connections first.",
             )
     return database
 

@@ -44,7 +44,8 @@ class Sink:
         self._is_over = False
         if not isinstance(table, str) or on_conflict not in get_args(OnConflict):
             raise ProgrammingError(
-                f"a sink takes the name of a table, and as on_conflict one of {', '.join(get_args(OnConflict))}",
+                "a sink requires a table name, and on_conflict must be one of "
+                f"{', '.join(get_args(OnConflict))}",
                 sqlstate="22023",
             )
         opened = connection.cursor().execute(statement_of(Verb.FOR, table, on_conflict))
@@ -71,9 +72,9 @@ class Sink:
             return self._place.add(reader.schema, reader)[0]
         except (pa.ArrowInvalid, pa.ArrowTypeError, pa.ArrowNotImplementedError) as error:
             raise DataError(
-                f"the rows for {self.table} cannot be made Arrow of: {error}",
+                f"could not convert the rows for {self.table} to Arrow: {error}",
                 sqlstate="22000",
-                hint="Give each column one type, the same in all batches.",
+                hint="Use the same type for each column in all batches.",
             ) from None
 
     def _check(self, field: pa.Field) -> None:
@@ -86,9 +87,10 @@ class Sink:
             )
         if kind == "BIT" and field.type in (pa.binary(), pa.large_binary(), pa.binary_view()):
             raise DataError(
-                f'bytes for column "{field.name}" may be its bits, or the form in which DuckDB exports them',
+                f'bytes for column "{field.name}" are ambiguous: they could be raw bits or the DuckDB export '
+                "format",
                 sqlstate="42804",
-                hint="Give them as texts of 0 and 1: SELECT bits::VARCHAR.",
+                hint="Pass them as strings of 0 and 1: SELECT bits::VARCHAR.",
             )
 
     def commit(self, receipts: Iterable[str]) -> int:
@@ -99,7 +101,7 @@ class Sink:
         listed = None if isinstance(receipts, str) else list(receipts)
         if listed is None or not all(isinstance(receipt, str) for receipt in listed):
             raise ProgrammingError(
-                "a sink is committed with a list of what `write` has returned", sqlstate="22023"
+                "`commit` requires a list of the receipts returned by `write`", sqlstate="22023"
             )
         connection = self._own_connection()
         if not connection.autocommit and not connection.in_transaction:
@@ -124,9 +126,9 @@ class Sink:
         self.close()
         if kind is None:
             raise ProgrammingError(
-                f"the sink was not committed, and no row has gone into {self.table}",
+                f"the sink was not committed, so no rows were written to {self.table}",
                 sqlstate="55000",
-                hint="Call `commit` with the receipts before the block ends, or `close` to give the rows up.",
+                hint="Call `commit` with the receipts before the block ends, or call `close` to discard the rows.",
             )
 
     def __repr__(self) -> str:
@@ -139,7 +141,7 @@ class Sink:
         if self._connection is None:
             raise InterfaceError(
                 "a copy of a sink can only be written to",
-                hint="Return the receipts to the process that has made it.",
+                hint="Return the receipts to the process that created the sink.",
             )
         return self._connection
 
@@ -182,8 +184,8 @@ def _reader(rows: Any, columns: Collection[str]) -> pa.RecordBatchReader | None:
         return None
     if not isinstance(first, pa.RecordBatch):
         raise ProgrammingError(
-            f"a sink does not take this {type(rows).__name__}",
+            f"cannot write an object of type {type(rows).__name__} to a sink",
             sqlstate="22023",
-            hint="Give it a DataFrame, a table or a reader of Arrow, or record batches.",
+            hint="Pass a DataFrame, an Arrow table or reader, or record batches.",
         )
     return pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))

@@ -227,9 +227,9 @@ def names_in(tables: Sequence[str]) -> tuple[tuple[str, ...], ...]:
         found = name_at(lexemes, 0)
         if found is None or found[1] != len(lexemes):
             raise ProgrammingError(
-                f"{text!r} is no name of a table",
+                f"invalid table name {text!r}",
                 sqlstate="42602",
-                hint='Write it as in SQL: shop."Order Lines".',
+                hint='Use SQL syntax, for example shop."Order Lines".',
             )
         names.append(found[0])
     return tuple(names)

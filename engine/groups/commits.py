@@ -82,9 +82,7 @@ def settle(group: str, name: str) -> Steps[None]:
 
 
 def _not_committed(error: Error) -> SerializationError:
-    return SerializationError(
-        f"nothing was committed: {error.message}", hint="Run the transaction again from its beginning."
-    )
+    return SerializationError(f"nothing was committed: {error.message}", hint="Retry the transaction.")
 
 
 def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:

@@ -35,7 +35,8 @@ def cut(groups: Sequence[str]) -> Steps[None]:
                 raise
         yield from _roll_back(ordered)
     raise LockTimeoutError(
-        f"the groups {', '.join(ordered)} could not be read as of one moment: one of them answers too slowly"
+        f"could not take a consistent snapshot of replication groups {', '.join(ordered)}: one of them is "
+        "responding too slowly"
     )
 
 

@@ -90,17 +90,17 @@ def decode_message(data: bytes) -> Message:
     try:
         version, kind, *common = _HEADER.unpack_from(data)
         if version != VERSION:
-            raise Malformed(f"a message of version {version}; this server speaks version {VERSION}")
+            raise Malformed(f"message has protocol version {version}, but this server uses version {VERSION}")
         if kind in _CLASSES:
             class_, layout = _CLASSES[kind]
             if len(data) != _HEADER.size + layout.size:
-                raise Malformed(f"a message of kind {kind} has another length than it must")
+                raise Malformed(f"invalid length for message of kind {kind}")
             return class_(*common, *layout.unpack_from(data, _HEADER.size))
         return _decode_varying(kind, common, data)
     except (struct.error, ValueError) as error:
         if isinstance(error, Malformed):
             raise
-        raise Malformed(f"no message of Raft: {error}") from None
+        raise Malformed(f"invalid Raft message: {error}") from None
 
 
 def encode_entry(entry: Entry) -> bytes:
@@ -115,9 +115,9 @@ def decode_entry(data: bytes, at: int = 0) -> tuple[Entry, int]:
         end = at + _ENTRY.size + length
         entry = Entry(index, term, EntryKind(kind), data[at + _ENTRY.size : end])
     except (struct.error, ValueError) as error:
-        raise Malformed(f"no entry: {error}") from None
+        raise Malformed(f"invalid entry: {error}") from None
     if end > len(data):
-        raise Malformed("an entry is cut short")
+        raise Malformed("truncated entry")
     if entry.kind is EntryKind.MEMBERSHIP:
         decode_membership(entry.data)
     return entry, end
@@ -140,7 +140,7 @@ def _varying_body(message: Message) -> tuple[int, list[bytes]]:
         case ChangeProposal(change=change):
             return _CHANGE_KIND, [_CHANGE.pack(change.kind, change.server)]
         case _:
-            raise TypeError(f"{type(message).__name__} is no message of Raft")
+            raise TypeError(f"{type(message).__name__} is not a Raft message")
 
 
 def _decode_varying(kind: int, common: list[int], data: bytes) -> Message:
@@ -153,7 +153,7 @@ def _decode_varying(kind: int, common: list[int], data: bytes) -> Message:
             last_index, last_term, offset, total_bytes, length = _SNAPSHOT.unpack_from(body)
             membership, piece = _split_membership(body[_SNAPSHOT.size :], length)
             if offset + len(piece) > total_bytes:
-                raise Malformed("a piece of a snapshot goes beyond its end")
+                raise Malformed("snapshot chunk extends past the end of the snapshot")
             return InstallSnapshot(
                 sender, to, term, last_index, last_term, membership, offset, total_bytes, piece
             )
@@ -163,7 +163,7 @@ def _decode_varying(kind: int, common: list[int], data: bytes) -> Message:
             change, server = _CHANGE.unpack(body)
             return ChangeProposal(sender, to, term, Change(ChangeKind(change), server))
         case _:
-            raise Malformed(f"a message of unknown kind {kind}")
+            raise Malformed(f"unknown message kind {kind}")
 
 
 def _decode_append(sender: int, to: int, term: int, body: bytes) -> Append:
@@ -173,14 +173,14 @@ def _decode_append(sender: int, to: int, term: int, body: bytes) -> Append:
     for index in range(previous_index + 1, previous_index + 1 + count):
         entry, at = decode_entry(body, at)
         if entry.index != index:
-            raise Malformed(f"entry {entry.index} stands where {index} belongs")
+            raise Malformed(f"expected entry {index}, got entry {entry.index}")
         entries.append(entry)
     if at != len(body):
-        raise Malformed("there is something behind the last entry")
+        raise Malformed("unexpected data after the last entry")
     return Append(sender, to, term, previous_index, previous_term, commit, tuple(entries))
 
 
 def _split_membership(data: bytes, length: int) -> tuple[Membership, bytes]:
     if length > len(data):
-        raise Malformed("a membership is cut short")
+        raise Malformed("truncated membership record")
     return decode_membership(data[:length]), data[length:]

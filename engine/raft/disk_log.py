@@ -188,7 +188,7 @@ class DiskLog:
                         found, found_at = _SNAPSHOT.unpack(body), record.sequence
                         self._note_snapshot(Snapshot(*found, Membership(), b""))
                     case _:
-                        raise Malformed(f"it is of kind {kind}, which this duckraft does not know")
+                        raise Malformed(f"unknown record kind {kind}")
             except (Malformed, struct.error) as problem:
                 raise LogDamagedError(f'record {record.sequence} of "{self._directory}": {problem}') from None
         if found is None:
@@ -197,7 +197,7 @@ class DiskLog:
         if self._covered_at is None:  # It took the place of another log, of which a part may be left.
             self._live = [each for each in self._live if each[0] > found_at]
         if self._live and self._live[0][1].index != found[0] + 1:
-            raise LogDamagedError(f'the log in "{self._directory}" lacks entry {found[0] + 1}')
+            raise LogDamagedError(f'entry {found[0] + 1} is missing from the Raft log in "{self._directory}"')
         return True
 
     def _has(self, snapshot: Snapshot) -> bool:
@@ -217,7 +217,7 @@ class DiskLog:
         # Of entries that a snapshot has replaced, the first ones may be deleted, and the next ones still be there.
         at = entry.index - self._live[0][1].index if self._live else 0
         if at > len(self._live):
-            raise Malformed(f"entry {entry.index} does not follow the ones before it")
+            raise Malformed(f"entry {entry.index} is out of sequence")
         del self._live[max(0, at) :]
         self._live.append((sequence, entry))
 
@@ -242,8 +242,8 @@ def _explained(directory: Path) -> Iterator[None]:
     except (LogDamagedError, LogFailedError) as error:
         raise type(error)(
             error.message,
-            hint="Nothing was changed. Remove this server from the cluster, and let it join again with an empty "
-            "directory; never put an older copy of its files back.",
+            hint="Nothing was changed. Remove this server from the cluster, and rejoin it with an empty "
+            "directory. Never restore an older copy of its files.",
         ) from error
     except OSError as error:
         raise file_error(error, f'cannot open "{directory}"') from None

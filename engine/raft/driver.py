@@ -293,14 +293,14 @@ class Driver:
         """
         if change == Change(ChangeKind.REMOVE, self.id):
             raise ProgrammingError(
-                f"server {self.id} cannot see its own removal through", hint="Ask another member for it."
+                f"server {self.id} cannot remove itself", hint="Send the request to another member."
             )
         deadline_s = time.monotonic() + timeout_s
         while not _is_done(change, self.status().membership):
             if self._ended or time.monotonic() > deadline_s:
                 raise StoreUnavailableError(
                     f"{change.kind.name} of server {change.server} was not committed in time",
-                    hint="Look whether most servers of the cluster can be reached.",
+                    hint="Check that a majority of the servers in the cluster are reachable.",
                     outcome_known=False,
                 )
             self.call(lambda raft: raft.propose_change(change))
@@ -458,7 +458,7 @@ class Driver:
 
     def _end(self) -> None:
         if not self._closing:
-            self._failure = self._failure or "a bug ended its thread"
+            self._failure = self._failure or "its thread exited because of an internal error"
         with self._end_lock:
             self._ended = True
         with suppress(Empty):

@@ -109,8 +109,9 @@ class Follower:
         last = self._state.log.last_index
         if index > last:
             raise LogDamagedError(
-                f"this server's log ends at entry {last}, and had come to entry {index}: its files are an older copy",
-                hint="Put back the files that it had last, or have it join again with an empty directory.",
+                f"this server's Raft log ends at entry {last} but previously reached entry {index}: its "
+                "files are an older copy",
+                hint="Restore its most recent files, or rejoin it with an empty directory.",
             )
 
     def _reply_to_heartbeat(self, message: Heartbeat) -> HeartbeatReply:

@@ -53,13 +53,13 @@ class Membership:
 def decode_membership(data: bytes) -> Membership:
     """The membership that these bytes stand for. Raises Malformed."""
     if len(data) < _COUNTS.size:
-        raise Malformed("a membership is cut short")
+        raise Malformed("truncated membership record")
     voters, learners = _COUNTS.unpack_from(data)
     if voters + learners > MEMBERS_MAX or len(data) != _COUNTS.size + _ID.size * (voters + learners):
-        raise Malformed("a membership has another length than it says")
+        raise Malformed("invalid membership record length")
     ids = [int(id_) for (id_,) in _ID.iter_unpack(data[_COUNTS.size :])]
     if len(set(ids)) != len(ids) or 0 in ids:
-        raise Malformed("a membership names a server twice, or server 0")
+        raise Malformed("membership record contains a duplicate server or server 0")
     return Membership(frozenset(ids[:voters]), frozenset(ids[voters:]))
 
 

@@ -104,7 +104,7 @@ class Node:
             future.set_exception(unavailable(self._why()))
 
     def _why(self) -> str:
-        return self._driver.failure or "this member of it is closed"
+        return self._driver.failure or "this member is closed"
 
     # All below is done by the driver's thread.
 
@@ -146,7 +146,7 @@ class Node:
         now_s, changed = time.monotonic(), status.term != self._term
         self._term = status.term
         for pending in (self._proposals, self._reads):
-            pending.give_up("there was no answer in time", lambda caller: caller.deadline_s < now_s)
+            pending.give_up("the request timed out", lambda caller: caller.deadline_s < now_s)
             if changed:
                 # Another leader may have what the one before was asked for, or not.
                 pending.give_up("the leader has changed", lambda caller: caller.term != status.term)

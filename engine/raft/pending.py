@@ -74,6 +74,6 @@ def unavailable(why: str, *, outcome_known: bool = True) -> StoreUnavailableErro
     """The error for a request that the cluster does not serve."""
     return StoreUnavailableError(
         f"the coordination store is not available: {why}",
-        hint="Look whether most of its members are up and reach each other.",
+        hint="Check that a majority of its members are running and can reach each other.",
         outcome_known=outcome_known,
     )

@@ -47,14 +47,15 @@ def read_snapshot(directory: Path, index: int) -> Snapshot:
     except FileNotFoundError:
         raise LogDamagedError(f'the snapshot "{path}" is missing') from None
     if len(content) < _HEAD.size + _FIELDS.size or not content.startswith(_MAGIC):
-        raise _damaged(path, "it does not begin as a snapshot")
+        raise _damaged(path, "invalid header")
     _, version, checksum = _HEAD.unpack_from(content)
     if version > FORMAT:
         raise LogDamagedError(
-            f'the snapshot "{path}" has format {version}; this duckraft reads formats up to {FORMAT}'
+            f'snapshot "{path}" has format {version}, but this version of duckraft supports formats up to '
+            f"{FORMAT}"
         )
     if crc32(memoryview(content)[_HEAD.size :]) != checksum:
-        raise _damaged(path, "its checksum does not agree")
+        raise _damaged(path, "checksum mismatch")
     found_index, term, length = _FIELDS.unpack_from(content, _HEAD.size)
     data_at = _HEAD.size + _FIELDS.size + length
     try:
@@ -62,7 +63,7 @@ def read_snapshot(directory: Path, index: int) -> Snapshot:
     except Malformed as problem:
         raise _damaged(path, str(problem)) from None
     if found_index != index:
-        raise _damaged(path, f"it is one at {found_index}")
+        raise _damaged(path, f"unexpected index {found_index}")
     return Snapshot(index, term, membership, content[data_at:])
 
 

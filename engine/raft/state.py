@@ -48,15 +48,15 @@ class Reason(Enum):
     """Why a request was refused. Nothing was done, and nothing will be."""
 
     NO_LEADER = "no leader is known"
-    TRANSFER = "the leader is handing over to another server"
-    OVERLOADED = "too much waits to be committed"
-    TOO_EARLY = "the leader has committed nothing in its term yet"
-    CHANGE_PENDING = "another change of the membership is not committed yet"
-    NO_CHANGE = "the change would change nothing, or leave no voter"
-    LEADER = "the leader hands over to another voter before it can be removed"
+    TRANSFER = "a leadership transfer is in progress"
+    OVERLOADED = "too many entries are waiting to be committed"
+    TOO_EARLY = "the leader has not committed an entry in its term yet"
+    CHANGE_PENDING = "another membership change is not committed yet"
+    NO_CHANGE = "the change would have no effect or leave no voters"
+    LEADER = "the leader must transfer leadership before it can be removed"
     BEHIND = "the server has not caught up with the log yet"
     NOT_LEADER = "only the leader can do this"
-    NOT_A_VOTER = "the server is no other voter"
+    NOT_A_VOTER = "the server is not another voting member"
     DISK_FULL = "its disk is full"
 
 

@@ -83,9 +83,10 @@ class Barriers:
                 question = None
                 time.sleep(_PAUSE_S)
         raise OperationalError(
-            "no primary tells what is committed: most nodes cannot be reached",
+            "could not get the commit position from a primary: a majority of nodes are unreachable",
             sqlstate="57P03",
-            hint="Wait until they are back, or read what this node has: SET consistency = 'weak'.",
+            hint="Wait until they are reachable, or use SET consistency = 'weak' to read this node's possibly "
+            "stale data.",
             retryable=True,
         )
 

@@ -54,7 +54,7 @@ def send(replica: Replica) -> Iterator[bytes]:
     gateway = replica.gateway
     directory = gateway.directory
     if directory is None:
-        raise OperationalError("a database in memory has no files")
+        raise OperationalError("an in-memory database has no files")
     for store in list(gateway.transactions.stores.values()):
         with suppress(Error):  # The files are good without, too.
             store.checkpoint()
@@ -83,7 +83,7 @@ def send(replica: Replica) -> Iterator[bytes]:
             while size:
                 piece = file.read(min(size, _PIECE_BYTES))
                 if not piece:
-                    raise OperationalError(f'"{file.name}" has become shorter while it was copied')
+                    raise OperationalError(f'file "{file.name}" was truncated while it was being copied')
                 size -= len(piece)
                 yield piece
 
@@ -101,14 +101,16 @@ def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> Non
         for name, size in head["files"]:
             target = new / name
             if not target.resolve().is_relative_to(new.resolve()):
-                raise ValueError(f'"{name}" is no file of a database')
+                raise ValueError(f'"{name}" is not a database file')
             with target.open("xb") as file:
                 for piece in arriving.take(size):
                     file.write(piece)
                 file.flush()
                 os.fsync(file.fileno())
     except (ValueError, KeyError, TypeError, Malformed) as error:
-        raise OperationalError(f"the other node has sent no base backup: {error}", sqlstate="08P01") from None
+        raise OperationalError(
+            f"could not receive a base backup from the other node: {error}", sqlstate="08P01"
+        ) from None
     except OSError as error:
         shutil.rmtree(new, ignore_errors=True)  # Others may need the room.
         raise file_error(error, f'cannot write the base backup to "{new}"') from None
@@ -141,7 +143,8 @@ def _check_room(new: Path, size_bytes: int) -> None:
     if free_bytes < size_bytes:
         shutil.rmtree(new, ignore_errors=True)
         raise OperationalError(
-            f"the other node's files have {size_bytes >> 20} MB, and the disk has room for {free_bytes >> 20} MB",
+            f"not enough disk space for the base backup: {size_bytes >> 20} MB required, {free_bytes >> 20} "
+            "MB available",
             sqlstate="53100",
         )
 
@@ -169,7 +172,7 @@ class _Arriving:
     def _next(self) -> bytes:
         piece = next(self._pieces, None)
         if piece is None:
-            raise ValueError("it is cut short")
+            raise ValueError("unexpected end of data")
         return piece
 
 
@@ -182,7 +185,7 @@ def empty_beside(path: Path) -> Path:
         for folder in (new, new / SHARDS_NAME, new / LOGS_NAME):
             folder.mkdir(0o700, parents=True)
     except OSError as error:
-        raise file_error(error, f'cannot make "{new}"') from None
+        raise file_error(error, f'cannot create "{new}"') from None
     return new
 
 
@@ -201,4 +204,4 @@ def put_in_place(new: Path, path: Path) -> None:
         if old.exists():
             shutil.rmtree(old)
     except OSError as error:
-        raise file_error(error, f'cannot put "{new}" in its place') from None
+        raise file_error(error, f'cannot move "{new}" into place') from None

@@ -42,9 +42,9 @@ class ClusterCatalogStore(CatalogStore):
         except OperationalError as error:
             self._journal.leave(index, record)
             raise OperationalError(
-                f"whether the change will be there is not known: {error.message}",
+                f"the outcome of the change is unknown: {error.message}",
                 sqlstate=error.sqlstate,
-                hint="Look whether it is there before you send it again.",
+                hint="Check whether the change was applied before retrying.",
                 outcome_known=False,
             ) from error
         self._journal.applied(index)

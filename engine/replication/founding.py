@@ -48,9 +48,9 @@ def check_source(source: Path) -> None:
     }
     if missing := sorted(used - there):
         raise OperationalError(
-            f'"{source}" lacks the groups that keep some of its tables: {", ".join(missing)}',
+            f'"{source}" is missing replication groups that store some of its tables: {", ".join(missing)}',
             sqlstate="58P01",
-            hint="Name the whole directory that `duckraft restore` has made.",
+            hint="Specify the whole directory that `duckraft restore` created.",
         )
 
 
@@ -95,9 +95,9 @@ def found_from(
 def _open(source: Path) -> DataDirectory:
     if (source / JOURNAL_NAME).exists():
         raise OperationalError(
-            f'"{source}" belongs to a node of a cluster, and may lack what that has committed',
+            f'"{source}" belongs to a cluster node and may be missing committed data',
             sqlstate="58P01",
-            hint="`duckraft restore` makes a copy of a cluster, from its archive.",
+            hint="Use `duckraft restore` to copy a cluster from its archive.",
         )
     return DataDirectory.open(source, create=False)
 
@@ -109,7 +109,9 @@ def _copy(source: Path, new: Path) -> None:
         for name in (SHARDS_NAME, LOGS_NAME):
             shutil.copytree(source / name, new / name, dirs_exist_ok=True, copy_function=_copy_file)
     if others := sorted(one.parent.name for one in (source / _DATABASES_NAME).glob(f"*/{CATALOG_NAME}")):
-        log.warning('a cluster has one database: these of "%s" are left out: %s', source, ", ".join(others))
+        log.warning(
+            'a cluster has a single database; skipping these databases in "%s": %s', source, ", ".join(others)
+        )
 
 
 def _copy_file(source: str, target: str) -> None:
@@ -125,6 +127,6 @@ def _leave_behind(new: Path) -> None:
     store = CatalogStore(new)
     catalog = store.load()
     if catalog.archive.location:
-        log.warning("the new cluster has no archive: SET GLOBAL archive begins a timeline for it")
+        log.warning("the new cluster has no archive; use SET GLOBAL archive to start a timeline for it")
     if catalog.position or catalog.archive.location:
         store.save(replace(catalog, position=0, archive=replace(catalog.archive, location="", timeline="")))

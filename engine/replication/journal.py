@@ -221,18 +221,20 @@ class Journal:
             del self._tickets[index]
         if ticket.committed is None:
             raise OperationalError(
-                "too few nodes have the commit so far: whether it will be there is not known",
+                "the outcome of the commit is unknown: too few nodes have acknowledged it",
                 sqlstate="40003",
-                hint="Look whether the change is there before you send it again. SHOW REPLICAS tells who has what.",
+                hint="Check whether the change was applied before retrying. SHOW REPLICAS shows the position of "
+                "each replica.",
                 outcome_known=False,
             )
         if not ticket.committed:
-            raise not_primary("another one has taken over before the change was committed")
+            raise not_primary("another node became the primary before the change was committed")
         if not has_its_turn:
             raise OperationalError(
-                "the change is committed, but cannot be seen yet: a query of several nodes is to begin before it",
+                "the change is committed, but is not yet visible: it is waiting for a multi-node query to "
+                "take its snapshot",
                 sqlstate="40003",
-                hint="Do not send it again. It can be seen soon.",
+                hint="Do not retry. The change will be visible shortly.",
                 outcome_known=False,
             )
 
@@ -273,7 +275,9 @@ class Journal:
             if not self._progress.wait_for(
                 lambda: not any(at <= index and one.is_early for at, one in self._tickets.items()), OUTCOME_S
             ):
-                raise OperationalError("too few nodes have the commits for a checkpoint", sqlstate="57P03")
+                raise OperationalError(
+                    "cannot checkpoint: too few nodes have acknowledged the commits", sqlstate="57P03"
+                )
 
     def leave(self, index: int, record: Record) -> None:
         """A committed record cannot be applied by its session now: the replay does it, however long that takes."""
@@ -312,7 +316,9 @@ class Journal:
         """OPERATIONS of a transaction that has not ended, by the index of its record."""
         last = self.driver.entry(index)
         if last is None:
-            raise InternalError(f"the log was compacted up to entry {index}, whose transaction has not ended")
+            raise InternalError(
+                f"the Raft log was compacted up to entry {index}, whose transaction has not ended"
+            )
         return decode(last.data, [*self._parts_before(index)][::-1])
 
     def _parts_before(self, index: int) -> Iterator[bytes]:
@@ -423,7 +429,9 @@ class Journal:
 
     def failure(self) -> Error:
         """Why it has ended by itself."""
-        return self._failure or OperationalError(self.driver.failure or "the log has ended", sqlstate="58030")
+        return self._failure or OperationalError(
+            self.driver.failure or "the Raft log is closed", sqlstate="58030"
+        )
 
     def bytes_after(self, index: int) -> int:
         """How many bytes the log has behind an index, as far as it was not compacted; about as many, if it is long."""
@@ -460,8 +468,9 @@ class Journal:
     def installing(self, snapshot: Snapshot) -> None:
         """Files are not sent by way of the log."""
         self._failure = BaseBackupNeededError(
-            f"the other nodes have the log from entry {snapshot.index + 1} on, and this one lacks earlier ones",
-            hint="It takes the files of another node when it starts again.",
+            f"this node is missing Raft log entries before {snapshot.index + 1}, which the other nodes no "
+            "longer have",
+            hint="The node copies a base backup from another node when it restarts.",
         )
         raise self._failure
 
@@ -482,8 +491,8 @@ class Journal:
         self.barriers.answered(ready.reads)
         if self._has_diverged:
             self._failure = BaseBackupNeededError(
-                "this node has acknowledged changes, asynchronously, that no other has got",
-                hint="They are lost. It takes the files of another node when it starts again.",
+                "this node acknowledged asynchronous commits that no other node received",
+                hint="These commits are lost. The node copies a base backup from another node when it restarts.",
             )
             raise self._failure
 
@@ -587,5 +596,5 @@ def not_primary(why: str) -> NotPrimaryError:
     """The error for a change that this node cannot make."""
     return NotPrimaryError(
         f"this node is not the primary: {why}",
-        hint="Nothing was changed. Send it again: it goes to the primary, which SHOW PRIMARY names.",
+        hint="Nothing was changed. Retry the statement, which will be forwarded to the primary. See SHOW PRIMARY.",
     )

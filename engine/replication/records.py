@@ -113,8 +113,9 @@ def decode(data: bytes, parts: Sequence[bytes] = ()) -> Record:
 def unreadable(error: Exception) -> LogDamagedError:
     """The error for an entry that is none, or one of another version."""
     return LogDamagedError(
-        f"an entry of the cluster's log cannot be read: {error}",
-        hint="Another version of duckraft may have written it. Start this node with the version of the others.",
+        f"could not read a Raft log entry: {error}",
+        hint="Another version of duckraft may have written it. Start this node with the same version as the other "
+        "nodes.",
     )
 
 
@@ -124,7 +125,7 @@ def _operations(body: bytes) -> Iterator[tuple[int, bytes]]:
         shard, length = _SHARD.unpack_from(body, at)
         at += _SHARD.size + length
         if at > len(body):
-            raise ValueError("operations are cut short")
+            raise ValueError("truncated operations")
         yield shard, body[at - length : at]
 
 

@@ -123,7 +123,8 @@ class Replay:
         elif not self._lacks_memory:
             self._lacks_memory = True
             log.warning(
-                "replaying the log waits for memory; raise memory_limit: %s", error.message.splitlines()[0]
+                "Raft log replay is waiting for memory; increase memory_limit: %s",
+                error.message.splitlines()[0],
             )
         self._make_way()  # Another node may be the primary by now.
         return not self._closing.wait(_ROOM_S)
@@ -157,8 +158,8 @@ class Replay:
                     continue
                 if error.sqlstate != "40001" or time.monotonic() > ends_at:
                     raise BaseBackupNeededError(
-                        f"entry {change.index} of the cluster's log cannot be applied here: {error.message}",
-                        hint="This node takes the files of another one when it starts again.",
+                        f"could not apply Raft log entry {change.index} on this node: {error.message}",
+                        hint="The node copies a base backup from another node when it restarts.",
                     ) from error
                 self._make_way()
                 time.sleep(_AGAIN_S)

@@ -175,7 +175,7 @@ class Replica:
             if self._closing.is_set():
                 return  # Such as for want of room on the disk. What is not applied is in the log.
             failure = as_error(error)
-            log.error("the replica cannot go on: %s", failure.message, exc_info=failure is not error)
+            log.error("the replica cannot continue: %s", failure.message, exc_info=failure is not error)
             self._step_down()
             self._on_failure(failure)
         finally:
@@ -339,8 +339,8 @@ class Replica:
 
 def _primary_lost() -> QueryCanceledError:
     return QueryCanceledError(
-        "another node has become the primary, and the transaction is rolled back",
+        "transaction aborted: another node has become the primary",
         sqlstate="40001",
-        hint="Run the transaction again from its beginning.",
+        hint="Retry the transaction.",
         retryable=True,
     )

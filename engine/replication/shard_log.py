@@ -122,12 +122,12 @@ class ShardPart:
         try:
             found = os.statvfs(self._directory)
         except OSError as error:
-            raise file_error(error, f'cannot look at the disk of "{self._directory}"') from None
+            raise file_error(error, f'cannot determine the free disk space for "{self._directory}"') from None
         if found.f_bavail * found.f_frsize < self.size_bytes + _REWRITTEN_BYTES:
             raise OperationalError(
                 f'there is not enough space for a checkpoint on the disk of "{self._directory}"',
                 sqlstate="53100",
-                hint="Free some space on this disk. What was committed is in the log.",
+                hint="Free some space on this disk. Committed data is safe in the Raft log.",
             )
 
     def truncate(self, before: int) -> None:  # noqa: ARG002  (the journal knows it for all shards)

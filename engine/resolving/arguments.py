@@ -50,8 +50,8 @@ def computed(context: Context, sql: str, lexemes: list[Lexeme], found: Reference
                 yield Edit(start, end, f"[{', '.join(quote_string(str(one)) for one in value)}]")
         else:
             raise NotSupportedError(
-                f"{call.name[-1]}() cannot look for this argument along the search path",
-                hint="Write it as a string, or keep it in a variable; or RESET search_path and give names in full.",
+                f"cannot resolve this argument of {call.name[-1]}() using the search path",
+                hint="Use a string literal or a variable, or RESET search_path and use qualified names.",
                 position=start + 1,
             )
 

@@ -65,7 +65,7 @@ class Qualifier:
             raise ProgrammingError(
                 "no schema has been selected to create in",
                 sqlstate="3F000",
-                hint="None of those in the search path is there.",
+                hint="None of the schemas in the search path exists.",
                 position=made.start + 1,
             )
         is_unknown = place is None and len(made.name) == 2 and not self._known.is_database(made.name[0])

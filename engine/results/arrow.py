@@ -32,7 +32,7 @@ from .row_source import ARROW_BATCH_ROWS
 _INFINITE = {"infinity": 1, "-infinity": -1}
 _UNIT = re.compile(r"(-?\d+) (year|month|day)")
 _CLOCK = re.compile(r"(-?)(\d+):(\d\d):(\d\d)(?:\.(\d{1,6}))?")
-_CANNOT = "cannot keep the rows of an open result"
+_CANNOT = "could not buffer the rows of an open result"
 
 
 class ArrowRows:
@@ -202,8 +202,9 @@ def array_of(values: list[Any], kind: pa.DataType, column: Column) -> pa.Array:
         return pa.array(_converted(values, _converter(kind)), kind)
     except (pa.ArrowException, TypeError, ValueError, OverflowError) as error:
         raise NotSupportedError(
-            f"column {column.name} of type {column.type} cannot be made Arrow of once its values were read: {error}",
-            hint="Ask for Arrow before reading rows, and before the next statement of this session.",
+            f"cannot convert column {column.name} of type {column.type} to Arrow after its values were "
+            f"fetched: {error}",
+            hint="Request Arrow before fetching rows and before running the next statement in this session.",
         ) from None
 
 

@@ -24,7 +24,7 @@ from ..storage.directory import file_error
 from ..storage.rows import packed, parts, unpacked, without_views
 
 _IN_MEMORY_BYTES = 8 << 20
-_FAILED = "cannot keep the rows that other nodes are to join"
+_FAILED = "could not buffer rows for a join on other nodes"
 
 
 class OfferedRows:
@@ -93,4 +93,6 @@ def fetched(offers: Iterable[Iterable[bytes]]) -> pa.RecordBatchReader:
 
 def gone() -> OperationalError:
     """That rows are asked for whose session has gone on, or ended."""
-    return OperationalError("the rows that another node had kept for this query are gone", sqlstate="08006")
+    return OperationalError(
+        "the rows that another node buffered for this query are no longer available", sqlstate="08006"
+    )

@@ -161,8 +161,8 @@ class Opening:
         if nests_too_deep(columns):
             if is_sure:
                 raise NotSupportedError(
-                    f"Arrow does not take values that are nested {ARROW_NESTING} times or deeper",
-                    hint="Fetch the rows as values.",
+                    f"Arrow does not support values nested {ARROW_NESTING} or more levels deep",
+                    hint="Fetch the rows as Python values instead.",
                 )
             return False
         from .arrow import open_rows

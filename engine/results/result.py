@@ -207,7 +207,7 @@ class Result:
         self._check_values()
         source, self.again = self._source, None
         if not isinstance(source, duck.Connection):
-            raise InternalError("these rows wait on no connection")
+            raise InternalError("result rows are not attached to a connection")
         self._pass_copy()
         try:
             taken = self._for_reader(
@@ -338,7 +338,8 @@ class Result:
         self._check_open()
         if self._arrow_only:
             raise InterfaceError(
-                "the rows of this result come as Arrow", hint="Read on with batches, or run the query again."
+                "this result is being read in Arrow format",
+                hint="Continue reading batches, or run the query again.",
             )
 
     def _pull(self, size: int | None) -> list[Row]:
@@ -407,7 +408,7 @@ class Result:
         """The rows that are left, which come as Arrow from now on. is_whole: all are kept. Raises errors.Error."""
         self._check_open()
         if batch_rows < 1:
-            raise ProgrammingError("a batch has at least one row", sqlstate="22023")
+            raise ProgrammingError("batch size must be at least 1", sqlstate="22023")
         if self._instead is not None:
             return self._instead._for_arrow(batch_rows)
         if self._arrow is not None:

@@ -15,7 +15,7 @@ from ..storage.directory import file_error
 from ..types import Row
 from .row_source import BATCH_ROWS, RowSource
 
-_CANNOT = "cannot keep the rows of an open result"
+_CANNOT = "could not buffer the rows of an open result"
 
 
 class SpilledRows:

@@ -43,8 +43,8 @@ class DirectoryStrategy:
         types = types_of(self.key)
         if len(types) != 1:
             raise NotSupportedError(
-                "a directory maps the values of one column",
-                hint="Name one column, or shard by HASH or RANGE, whose keys can have several.",
+                "DIRECTORY sharding supports only one key column",
+                hint="Specify one column, or use HASH or RANGE sharding for a multi-column key.",
             )
         object.__setattr__(self, "type", types[0])
         check_shard_count(self.shard_count, MAX_SHARDS)
@@ -52,7 +52,9 @@ class DirectoryStrategy:
         values = [canonical for canonical in self.shards if canonical is not None]
         object.__setattr__(self, "ordered", tuple(sorted(values)))
         if not self.entries and self.default_shard is None:
-            raise ProgrammingError("a directory needs an entry or a default shard", sqlstate="42P17")
+            raise ProgrammingError(
+                "a directory requires at least one entry or a default shard", sqlstate="42P17"
+            )
 
     def __hash__(self) -> int:
         return hash((self.key, self.shard_count, self.default_shard, len(self.shards)))
@@ -65,12 +67,14 @@ class DirectoryStrategy:
                 self.type.literal(value)
             canonical = None if value is None else self.type.canonical(value)
             if canonical in shards:
-                raise ProgrammingError(f"{sql_literal(value)} is in the directory twice", sqlstate="42P17")
+                raise ProgrammingError(
+                    f"{sql_literal(value)} appears in the directory more than once", sqlstate="42P17"
+                )
             shards[canonical] = shard
         for shard in {*shards.values(), *(() if self.default_shard is None else (self.default_shard,))}:
             if not 0 <= shard < self.shard_count:
                 raise ProgrammingError(
-                    f"shard {shard}: the shards of this table are 0 to {self.shard_count - 1}",
+                    f"shard {shard} does not exist: the table has shards 0 to {self.shard_count - 1}",
                     sqlstate="22023",
                 )
         return shards

@@ -98,7 +98,9 @@ class HashStrategy:
 def check_shard_count(count: int, most: int) -> None:
     """Raise ProgrammingError 22023 unless there can be `count` shards."""
     if not 1 <= count <= most:
-        raise ProgrammingError(f"{count} shards: the number of shards must be 1 to {most}", sqlstate="22023")
+        raise ProgrammingError(
+            f"invalid number of shards {count}: must be between 1 and {most}", sqlstate="22023"
+        )
 
 
 def key_to_json(key: Sequence[KeyColumn]) -> list[list[str]]:

@@ -82,7 +82,7 @@ class KeyType:
 
     def mismatch(self, value: Value) -> DataError:
         """The error for a value that is none of this type."""
-        return DataError(f"{value!r} is no {self.name} value for a shard key", sqlstate="42804")
+        return DataError(f"{value!r} is not a valid {self.name} value for a shard key", sqlstate="42804")
 
 
 class IntegerType(KeyType):

@@ -49,11 +49,11 @@ def types_of(key: Sequence[KeyColumn]) -> tuple[KeyType, ...]:
     or one that is there twice (42701).
     """
     if not key:
-        raise ProgrammingError("a shard key needs a column", sqlstate="42P17")
+        raise ProgrammingError("a shard key requires at least one column", sqlstate="42P17")
     names = [column.name.lower() for column in key]
     for column in key:
         if names.count(column.name.lower()) > 1:
-            raise ProgrammingError(f'column "{column.name}" is in the shard key twice', sqlstate="42701")
+            raise ProgrammingError(f'column "{column.name}" appears twice in the shard key', sqlstate="42701")
     return tuple(_type_of(column) for column in key)
 
 
@@ -62,8 +62,9 @@ def _type_of(column: KeyColumn) -> KeyType:
     if found is None:
         raise NotSupportedError(
             f'column "{column.name}" of type {column.type} cannot be in a shard key',
-            hint="Shard by a column of another type, or add one computed from this, such as a VARCHAR of its text.",
-            detail=f"Keys can be {SUPPORTED}.",
+            hint="Shard by a column of another type, or add a column derived from this one, such as its value "
+            "cast to VARCHAR.",
+            detail=f"Supported types are {SUPPORTED}.",
         )
     return found
 

@@ -50,7 +50,7 @@ class RangeStrategy:
             if not key_type.ordered:
                 raise NotSupportedError(
                     f'column "{column.name}" of type {column.type} cannot be sharded by range',
-                    hint="Shard by DIRECTORY or HASH: DuckDB sorts this type in a way of its own.",
+                    hint="Use DIRECTORY or HASH sharding. DuckDB has a special sort order for this type.",
                 )
         object.__setattr__(self, "types", types)
         if any(len(bound) != len(self.key) or None in bound for bound in self.bounds):
@@ -62,7 +62,8 @@ class RangeStrategy:
         for lower, upper, bound in zip(self.points, self.points[1:], self.bounds[1:], strict=False):
             if lower >= upper:
                 raise ProgrammingError(
-                    f"range bounds must ascend: {_bound_sql(bound)} is not above the bound before it",
+                    f"range bounds must be in ascending order: {_bound_sql(bound)} is not greater than the "
+                    "previous bound",
                     sqlstate="42P17",
                 )
         check_shard_count(self.shard_count, MAX_SHARDS)
@@ -83,7 +84,7 @@ class RangeStrategy:
         if shard == self.shard_count:
             raise NoShardError(
                 f"key {_bound_sql(values)} is above the last range of the table",
-                hint="Give the table a range that ends with MAXVALUE.",
+                hint="Add a final MAXVALUE range to the table.",
             )
         return shard
 

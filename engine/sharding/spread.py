@@ -62,6 +62,6 @@ class SpreadStrategy:
 
 def _no_key() -> NotSupportedError:
     return NotSupportedError(
-        "the rows of an evenly spread table have no shard of their own",
-        hint="Shard the table by a key if its rows are to be found by one.",
+        "cannot determine the shard of a row in a table without a shard key",
+        hint="Shard the table by a key to locate rows by that key.",
     )

@@ -54,7 +54,7 @@ class _Calendar(KeyType):
     def literal(self, value: Value) -> str:
         if self.is_shared(self.canonical(value)):
             raise DataError(
-                f"{value} cannot be named in a shard clause",
+                f"{value} cannot be used in a shard clause",
                 sqlstate="22008",
                 hint="Use a value in the years 2 to 9998, or MAXVALUE, or a default shard.",
             )
@@ -268,7 +268,7 @@ def _since_midnight_us(value: time) -> int:
 
 def _time_of(since_midnight_us: int, zone: timezone | None) -> time:
     if since_midnight_us == _DAY_US:
-        raise DataError("Python has no time of 24:00:00", sqlstate="22008")
+        raise DataError("time 24:00:00 cannot be represented in Python", sqlstate="22008")
     return (_EPOCH + since_midnight_us * MICROSECOND).time().replace(tzinfo=zone)
 
 

@@ -51,7 +51,7 @@ def to_json(value: Value) -> Any:
     if value is None or isinstance(value, (bool, int, str)):
         return value
     if type(value) not in _TO_TEXT:
-        raise InternalError(f"a {type(value).__name__} is no key value")
+        raise InternalError(f"invalid type {type(value).__name__} for a key value")
     kind, text_of = _TO_TEXT[type(value)]
     return {kind: text_of(value)}
 
@@ -64,7 +64,7 @@ def from_json(value: Any) -> Value:
         ((kind, text),) = value.items()
         return _FROM_TEXT[kind](text)
     except (ArithmeticError, AttributeError, KeyError, TypeError, ValueError) as error:
-        raise CatalogFileError(f"{value!r} is no key value of the catalog") from error
+        raise CatalogFileError(f"invalid key value {value!r} in the catalog") from error
 
 
 def sql_literal(value: Value) -> str:

@@ -94,9 +94,7 @@ def _bare(table: Table) -> str:
 def _view(one: GroupedTable) -> str:
     table = one.table
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
-    why = quote_string(
-        f'the rows of "{table.name}" are in groups of nodes: this statement cannot read them yet'
-    )
+    why = quote_string(f'this statement cannot read distributed table "{table.name}"')
     # Every column depends on the error, so that DuckDB cannot conclude from a filter that it need not be raised.
     columns = ", ".join(
         f"CAST(refusal AS {column.type}){collated.get(column.name, '')}" for column in table.columns

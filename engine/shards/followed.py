@@ -51,4 +51,4 @@ def note_followed(writer: ShardWriter, timeline: str, before: Place, after: Plac
         [*astuple(after), timeline, before.position],
     )
     if duck.guarded(changed.fetchone) != (1,):
-        raise SerializationError("another node has followed the source meanwhile")
+        raise SerializationError("another node has concurrently applied changes from the source")

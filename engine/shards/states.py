@@ -62,8 +62,8 @@ def _of_values(kind: Any) -> str:
             return f"{kind.id.upper()}({', '.join(_of_values(one) for _, one in parts)})"
         case "enum" | "union" | "tuple":
             raise NotSupportedError(
-                f"a table cannot keep the state of an aggregate that is a value of the type {kind.id.upper()}",
-                hint="Aggregate the values as texts.",
+                f"cannot store an aggregate state of type {kind.id.upper()} in a table",
+                hint="Cast the values to VARCHAR before aggregating them.",
             )
     return str(kind.id).upper()
 

@@ -76,7 +76,7 @@ def parse_advisory(text: str) -> AdvisoryCall | None:
     if call is None:
         raise NotSupportedError(
             f"{lexemes[calls[0]].identifier}() inside a larger statement is not supported",
-            hint=f"Call it alone: SELECT {lexemes[calls[0]].identifier}(…)",
+            hint=f"Call it in a separate statement: SELECT {lexemes[calls[0]].identifier}(…).",
             position=lexemes[calls[0]].start + 1,
         )
     return call

@@ -79,10 +79,11 @@ def _check_operators(lexemes: list[Lexeme]) -> None:
             row.operators += 1
         if row.operators + row.within > MAX_OPERATORS or cost > MAX_ROWS * MAX_OPERATORS**3:
             raise ProgrammingError(
-                "the statement has too many operators in a row",
+                "statement has too many chained operators",
                 sqlstate="54001",
-                hint=f"An expression may have {MAX_OPERATORS}, and a statement {MAX_ROWS} such expressions. Give parts"
-                " of it to a subquery as columns, or put values into a table or a list.",
+                hint=f"The limit is {MAX_OPERATORS} operators per expression and {MAX_ROWS} such expressions per "
+                "statement. Compute parts of the expression in a subquery, or put the values into a table or "
+                "a list.",
                 position=lexeme.start + 1,
             )
         before = [before[1], mark]

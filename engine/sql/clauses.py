@@ -241,7 +241,7 @@ class ClauseParser:
             closing = matching_parenthesis(self.lexemes, self.index)
             if closing is None:
                 raise ProgrammingError(
-                    "syntax error: this parenthesis is never closed",
+                    "syntax error: unclosed parenthesis",
                     sqlstate="42601",
                     position=self.current.start + 1,
                 )
@@ -311,7 +311,7 @@ class ClauseParser:
             self.clause(word, fields, at)
             repeated = [name for name in before if name != "position" and before[name] != fields[name]]
             if repeated:
-                raise ProgrammingError(f"{word} is given twice", sqlstate="42601", position=at)
+                raise ProgrammingError(f"{word} specified more than once", sqlstate="42601", position=at)
         return ShardClause(**fields)  # type: ignore[arg-type]
 
     def clause(self, word: str, fields: dict[str, object], position: int) -> None:
@@ -337,9 +337,9 @@ class ClauseParser:
             fields[kind] = self.names()
         else:
             raise NotSupportedError(
-                "every node of a cluster has a replica of each table",
-                hint="Leave the REPLICAS clause out. REPLICATION SEMI SYNC (n) says how many must have a change before "
-                "it is acknowledged.",
+                "REPLICAS is not supported: every node of a cluster has a replica of each table",
+                hint="Omit the REPLICAS clause. Use REPLICATION SEMI SYNC (n) to set how many replicas must "
+                "receive a write before it is acknowledged.",
                 position=position,
             )
 
@@ -408,8 +408,7 @@ class ClauseParser:
 
 def _expression_as_key(start: Lexeme) -> NotSupportedError:
     return NotSupportedError(
-        "a shard key is made of columns: a row is found again by values that are stored, not by an expression, which "
-        "may have another value each time",
-        hint="Put the value into a column of its own when the row is inserted, and shard by that column.",
+        "a shard key must consist of columns, not expressions",
+        hint="Store the value in a separate column when the row is inserted, and shard by that column.",
         position=start.start + 1,
     )

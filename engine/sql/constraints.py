@@ -343,8 +343,8 @@ def _clause(
             at += 2
         elif words[:1] == ["MATCH"]:
             raise NotSupportedError(
-                "a foreign key can only be MATCH SIMPLE",
-                hint="Leave MATCH out; a CHECK can say that all of its columns are NULL or none.",
+                "only MATCH SIMPLE is supported for foreign keys",
+                hint="Omit MATCH. Use a CHECK constraint to require that all or none of the columns are NULL.",
                 position=item[at].start + 1,
             )
         elif (timing := _timing(item, at))[2] > at:

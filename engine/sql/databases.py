@@ -79,7 +79,7 @@ def _name(words: Words) -> str:
     name = words.name()
     if not 0 < len(name.encode(errors="replace")) <= _NAME_BYTES or not name.isprintable():
         raise ProgrammingError(
-            f"the name of a database is printable, and has 1 to {_NAME_BYTES} bytes",
+            f"database name must be printable and 1 to {_NAME_BYTES} bytes long",
             sqlstate="42602",
             position=position,
         )
@@ -105,7 +105,7 @@ def _option(words: Words) -> dict[str, str]:
     if value.lower().replace("utf-8", "utf8") not in _FIXED[option]:
         raise NotSupportedError(
             f"a database with {option} {value} is not supported",
-            hint="Leave the option out. Texts are UTF8 and compare by their bytes, unless a column says COLLATE.",
+            hint="Omit the option. Strings are UTF8 and are compared bytewise unless a column specifies COLLATE.",
             position=position,
         )
     return {}

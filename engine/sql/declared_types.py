@@ -161,7 +161,8 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
     for column, known in found:
         if known.name == "numeric" and known.modifiers and known.modifiers[0] > DIGITS:
             raise NotSupportedError(
-                f'column "{column}" cannot have {known.modifiers[0]} digits: a numeric has up to {DIGITS}',
+                f'precision {known.modifiers[0]} of column "{column}" exceeds the maximum of {DIGITS} for '
+                "type numeric",
                 position=known.start + 1,
             )
     return [(column, known) for column, known in found if known.is_other]

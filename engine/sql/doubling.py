@@ -77,10 +77,10 @@ def check(text: str) -> None:
             level.size, level.last = level.size + 1, 1
         if level.size > most:
             raise ProgrammingError(
-                "the statement names columns or WITHs in one another too often",
+                "statement has too many nested references to column aliases or WITH queries",
                 sqlstate="54001",
-                hint=f"Written out where they are named, they make more than {MAX_LEXEMES} words. Have a WITH"
-                " materialized, and name its columns in place of those of the same SELECT.",
+                hint=f"Expanding them would produce more than {MAX_LEXEMES} tokens. Use a MATERIALIZED WITH "
+                "query, and reference its columns instead of aliases in the same SELECT.",
                 position=lexeme.start + 1,
             )
 

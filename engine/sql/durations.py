@@ -23,7 +23,7 @@ def milliseconds(value: str, name: str) -> int:
     raise ProgrammingError(
         f'invalid value for "{name}": "{value}"',
         sqlstate="22023",
-        hint="It is a number of milliseconds up to 2147483647, or has one of the units us, ms, s, min, h, d.",
+        hint="Specify a number of milliseconds up to 2147483647, or use one of the units us, ms, s, min, h, d.",
     )
 
 

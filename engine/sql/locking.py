@@ -212,7 +212,7 @@ def _row_lock(reader: Reader, start: int, behind: int) -> tuple[RowLock, int]:
             if found is None or len(found[0]) != 1:
                 at = reader.lexemes[min(index + 1, reader.end - 1)]
                 raise ProgrammingError(
-                    "FOR UPDATE OF takes names of tables of the FROM, without their schemas",
+                    "FOR UPDATE OF must specify unqualified names of tables in the FROM clause",
                     sqlstate="42601",
                     position=at.start + 1,
                 )

@@ -64,9 +64,10 @@ def moment_us(text: str, zone: str = "", now_us: int | None = None) -> int:
         return (written - _EPOCH) // _MICROSECOND
     except (ValueError, OverflowError, OSError, ZoneInfoNotFoundError):
         raise DataError(
-            f'"{text}" is no moment',
+            f'invalid point in time: "{text}"',
             sqlstate="22007",
-            hint="Say '10 minutes ago', '2026-01-31 12:00:00', or that with a time zone: +01:00, UTC, Europe/Berlin.",
+            hint="Use a value such as '10 minutes ago' or '2026-01-31 12:00:00', optionally with a time zone: "
+            "+01:00, UTC, Europe/Berlin.",
         ) from None
 
 
@@ -80,8 +81,8 @@ def _placed(written: datetime, zone: tzinfo | None, text: str) -> datetime:
     first, second = (written.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
     if first.timestamp() != second.timestamp():
         raise DataError(
-            f'"{text}" is not one moment: clocks were put back or forward then',
+            f'time "{text}" is ambiguous or does not exist because of a clock change',
             sqlstate="22007",
-            hint="Say its offset from UTC too, as in '2026-10-25 02:30:00+02:00'.",
+            hint="Include the UTC offset, as in '2026-10-25 02:30:00+02:00'.",
         )
     return first.astimezone(UTC)

@@ -25,8 +25,8 @@ def check_spelling(name: str, others: Iterable[str]) -> None:
     for other in others:
         if other.lower() == name.lower() and folded(other) != folded(name):
             raise NotSupportedError(
-                f'only the case of a letter tells the name "{name}" from "{other}"',
-                hint="Take another name: for letters beyond A to Z, too, case makes no difference.",
+                f'name "{name}" differs from "{other}" only in case',
+                hint="Use a different name. Names are case-insensitive, including non-ASCII letters.",
             )
 
 

@@ -113,10 +113,13 @@ def _closed(opened: list[_Parentheses], end: int) -> Iterator[tuple[int, int]]:
 
 
 def _too_deep(lexeme: Lexeme) -> ProgrammingError:
-    most = f"{MAX_PARENTHESES} open parentheses, {MAX_SIGNS} signs in a row and {MAX_TABLES} WITHs in one another"
+    most = (
+        f"{MAX_PARENTHESES} nested parentheses, {MAX_SIGNS} consecutive signs and {MAX_TABLES} nested WITH "
+        "queries"
+    )
     return ProgrammingError(
-        "the statement nests too deep",
+        "statement is too deeply nested",
         sqlstate="54001",
-        hint=f"It may have {most}.",
+        hint=f"The limits are {most}.",
         position=lexeme.start + 1,
     )

@@ -63,7 +63,7 @@ def _argument(lexeme: Lexeme) -> str | int:
 def malformed() -> ProgrammingError:
     """That a statement which begins with PARTITIONS is none of these."""
     return ProgrammingError(
-        "syntax error behind PARTITIONS",
+        "syntax error after PARTITIONS",
         sqlstate="42601",
-        hint="Python programs send these statements, by `connection.partitions()` and `connection.sink()`.",
+        hint="Use `connection.partitions()` or `connection.sink()` in Python to send these statements.",
     )

@@ -92,7 +92,7 @@ class _Parser(ClauseParser):
     def request(self) -> Request:
         verb = next((verb for verb in Verb if self.accept(*verb.split())), None)
         if verb is None:
-            raise self.fail("a statement that moves rows: HELP lists them")
+            raise self.fail("a resharding statement (see HELP)")
         if verb is Verb.STEP:
             return Request(verb)
         if verb in OF_TASKS:

@@ -61,9 +61,9 @@ def names_in_path(text: str) -> list[tuple[str, ...]]:
         found = _PART.match(text, position)
         if found is None:
             raise ProgrammingError(
-                f'"{text}" is no list of schemas',
+                f'invalid list of schemas: "{text}"',
                 sqlstate="42601",
-                hint="Write it as 'sales,main', and a schema of an attached database as 'database.schema'.",
+                hint="Use the form 'sales,main'. Write a schema of an attached database as 'database.schema'.",
             )
         parts.append(found[2] or found[1].replace('""', '"'))
         position = found.end()

@@ -33,7 +33,7 @@ def truncated_names(sql: str) -> list[Name] | None:
     if names is None and lexemes[-1].upper == "CASCADE":
         raise NotSupportedError(
             "TRUNCATE … CASCADE is not supported",
-            hint="Empty the tables that refer to this one first.",
+            hint="Truncate the tables that reference this one first.",
             position=lexemes[-1].start + 1,
         )
     return names

@@ -91,9 +91,9 @@ def single_statement(text: str) -> str:
     statements = split_script(text).all_statements()
     if len(statements) > 1:
         raise ProgrammingError(
-            "several statements where one is expected",
+            "expected one statement, got several",
             sqlstate="42601",
-            hint="Send them one by one.",
+            hint="Run the statements one at a time.",
             position=statements[1].start + 1,
         )
     return " " * statements[0].start + statements[0].text if statements else ""

@@ -93,7 +93,7 @@ def parse_subscribe(sql: str, parameters: Parameters = None) -> Subscribe:
     if at < reader.end:
         raise _malformed(reader, at)
     if values:
-        raise ProgrammingError("SUBSCRIBE takes no parameter but its position", sqlstate="42P02")
+        raise ProgrammingError("SUBSCRIBE accepts a parameter only for its position", sqlstate="42P02")
     return Subscribe(tuple(names), position, *options)
 
 

@@ -151,7 +151,7 @@ _USAGE = {
     "SAVEPOINT": "SAVEPOINT name",
     "RELEASE": "RELEASE [SAVEPOINT] name",
     "PREPARE": "PREPARE TRANSACTION 'name'",
-    "HOLD": f"HOLD COMMITS FOR n MILLISECONDS, {HOLD_MS_MAX} at most; 0 lets them go. Or HOLD SNAPSHOT [OFF]",
+    "HOLD": f"HOLD COMMITS FOR n MILLISECONDS (at most {HOLD_MS_MAX}; 0 resumes commits), or HOLD SNAPSHOT [OFF]",
 }
 
 

@@ -161,5 +161,5 @@ class _Parser:
     def _error(self) -> ProgrammingError:
         shown = self._text if len(self._text) <= 80 else f"{self._text[:80]}…"
         return ProgrammingError(
-            f'"{shown}" is no type', sqlstate="42601", hint="Give one such as DECIMAL(10,2)."
+            f'invalid type name "{shown}"', sqlstate="42601", hint="Specify a type such as DECIMAL(10,2)."
         )

@@ -57,9 +57,9 @@ def parse(value: str) -> tuple[str, int]:
     """The name and the count in a value of DUCKRAFT_CRASH_POINT; without a count it is 1. Raises ValueError."""
     name, _, count = value.partition(":")
     if name not in NAMES:
-        raise ValueError(f"{VARIABLE}: there is no crash point {name!r}; there are {', '.join(NAMES)}")
+        raise ValueError(f"{VARIABLE}: unknown crash point {name!r}; valid names are {', '.join(NAMES)}")
     if count and (not count.isascii() or not count.isdigit() or int(count) == 0):
-        raise ValueError(f"{VARIABLE}: {count!r} is not a count; it is {name}:1, {name}:2, …")
+        raise ValueError(f"{VARIABLE}: invalid count {count!r}; use {name}:1, {name}:2, …")
     return name, int(count or 1)
 
 

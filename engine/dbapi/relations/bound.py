@@ -170,8 +170,8 @@ class Bound(Fetching):
             *place, name = pieces.qualified(view_name)
             if place:
                 raise NotSupportedError(
-                    "a view over a frame is its connection's alone, and stands in no schema",
-                    hint=f'Call it "{name}", or keep its rows by create().',
+                    "a view over a DataFrame is local to its connection and cannot be created in a schema",
+                    hint=f'Use the unqualified name "{name}", or store its rows with create().',
                 )
             with self._connection._between_statements():
                 self._connection._runner.create_view(name, self, replace=replace)
@@ -245,7 +245,7 @@ class Bound(Fetching):
         if connection._runner is not self._connection._runner:
             raise InvalidInputException(
                 "the relation belongs to another connection",
-                hint="Make it with this connection, or hand its rows over by to_arrow_table().",
+                hint="Create it on this connection, or transfer its rows with to_arrow_table().",
             )
         return Source(with_values(self._query.nested(self.alias).source, self._parameters), self._frames)
 

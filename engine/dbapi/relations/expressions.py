@@ -22,8 +22,8 @@ from ..missing import Missing
 from . import pieces
 from .literals import literal
 
-_BY_NAME = 'Call a function by its name: fn("upper", col("name")).'
-_IN_SQL = "Write it in SQL, by SQLExpression()."
+_BY_NAME = 'Call the function by name: fn("upper", col("name")).'
+_IN_SQL = "Write it in SQL with SQLExpression()."
 
 
 def _operator(symbol: str, *, is_reflected: bool = False) -> Callable[[Expression, Any], Expression]:
@@ -38,7 +38,7 @@ def _call(function: str) -> Callable[..., Expression]:
     def apply(self: Expression, *arguments: Any) -> Expression:
         return FunctionExpression(function, self, *arguments)
 
-    apply.__doc__ = f"`{function}` of it, and of the arguments."
+    apply.__doc__ = f"Apply `{function}` to this expression and the arguments."
     return apply
 
 
@@ -85,7 +85,7 @@ class Expression:
     entropy, kurtosis, skewness = _call("entropy"), _call("kurtosis"), _call("skewness")
 
     dt, json, where, order_by = Missing(_BY_NAME), Missing(_BY_NAME), Missing(_IN_SQL), Missing(_IN_SQL)
-    ignore_nulls, fragment = Missing(_IN_SQL), Missing("Take str(expression).")
+    ignore_nulls, fragment = Missing(_IN_SQL), Missing("Use str(expression).")
 
     def __rpow__(self, other: Any) -> Expression:
         return FunctionExpression("pow", other, self)
@@ -103,9 +103,7 @@ class Expression:
     """Python would else count through `__getitem__` for ever."""
 
     def __bool__(self) -> NoReturn:
-        raise TypeError(
-            "an expression is neither true nor false before it runs: write &, | and ~, not and, or, not"
-        )
+        raise TypeError("an expression has no truth value: use &, | and ~ instead of and, or and not")
 
     def __hash__(self) -> int:
         return id(self)
@@ -205,7 +203,7 @@ class Expression:
     def _open_cases(self) -> str:
         if not self._cases:
             raise InvalidInputException(
-                f"when() and otherwise() follow CaseExpression() or when(), not {self}"
+                f"when() and otherwise() must follow CaseExpression() or when(), not {self}"
             )
         return self._cases
 
@@ -240,7 +238,7 @@ def _case(before: str, condition: Any, value: Any) -> Expression:
 def ColumnExpression(*names: str) -> Expression:
     """A column by its name, before which that of its relation may be given."""
     if not names or not all(isinstance(name, str) for name in names):
-        raise InvalidInputException(f"a column is named by one str or several, not by {names}")
+        raise InvalidInputException(f"a column name must be one or more str values, not {names}")
     return Expression("*" if names == ("*",) else ".".join(map(quote_identifier, names)))
 
 
@@ -274,7 +272,7 @@ def SQLExpression(expression: str) -> Expression:
     if len(lexemes) > 2 and lexemes[-2].upper == "AS":
         text, alias = pieces.checked(text[: lexemes[-2].start]), lexemes[-1].identifier
     if len(pieces.listed(text)) != 1:
-        raise InvalidInputException(f"one expression is expected, not a list: {text}")
+        raise InvalidInputException(f"expected one expression, got a list: {text}")
     is_closed = len(lexemes) == 1 or any(one.text == "*" for one in lexemes[:1] + lexemes[-1:])
     return Expression(text if is_closed else f"({text})", alias)
 

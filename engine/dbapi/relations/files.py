@@ -43,7 +43,7 @@ def reading(function: str, path: Any, options: Mapping[str, Any]) -> str:
     paths = path if isinstance(path, (list, tuple)) else [path]
     if not all(isinstance(one, (str, os.PathLike)) for one in paths):
         raise InvalidInputException(
-            f"{function} takes the name of a file, a list of names, or an open file, not {path!r}"
+            f"{function} requires a file name, a list of file names or an open file, not {path!r}"
         )
     given = {name: _types(value) if name in _OF_TYPES else value for name, value in _renamed(options).items()}
     if isinstance(given.get("header"), int):
@@ -72,7 +72,7 @@ def writing(file_format: str, path: Any, options: Mapping[str, Any]) -> str:
     if quoting == csv.QUOTE_ALL or str(quoting).lower() in ("all", "force"):
         written.append("FORCE_QUOTE *")
     elif quoting != csv.QUOTE_MINIMAL:
-        raise InvalidInputException(f"quoting is csv.QUOTE_ALL or csv.QUOTE_MINIMAL, not {quoting!r}")
+        raise InvalidInputException(f"quoting must be csv.QUOTE_ALL or csv.QUOTE_MINIMAL, not {quoting!r}")
     if columns := given.pop("partition_by", None):
         names = [columns] if isinstance(columns, str) else columns
         written.append(f"PARTITION_BY ({', '.join(map(quote_identifier, names))})")
@@ -88,7 +88,7 @@ def _renamed(options: Mapping[str, Any]) -> dict[str, Any]:
     for name, value in options.items():
         if value is not None:
             if _IN_SQL.get(name, name) in found:
-                raise InvalidInputException(f"{name} was given by another name too")
+                raise InvalidInputException(f"option {name} was also specified under another name")
             found[_IN_SQL.get(name, name)] = value
     return found
 

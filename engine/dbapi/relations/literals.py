@@ -61,7 +61,7 @@ def literal(value: Any) -> str:
     if type(value).__module__ == "numpy" and hasattr(value, "tolist"):
         is_temporal = value.dtype.kind in "mM"  # Of nanoseconds `tolist` makes numbers.
         return literal((value.astype(f"{value.dtype.kind}8[us]") if is_temporal else value).tolist())
-    raise InvalidInputException(f"SQL has no value for a {type(value).__name__}")
+    raise InvalidInputException(f"cannot convert an object of type {type(value).__name__} to an SQL value")
 
 
 def _string(value: str) -> str:

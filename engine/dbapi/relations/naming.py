@@ -111,8 +111,8 @@ def _call_around(index: int, lexemes: list[Lexeme]) -> tuple[int, int]:
     around = [one.upper or one.text for one in lexemes[max(index - 2, 0) : index + 2]]
     if around[:2] != ["QUERY_TABLE", "("] or around[3:] != [")"]:
         raise NotSupportedError(
-            f"{lexemes[index].text} is a relation of this program, which this function cannot look up",
-            hint="Name it behind FROM or DESCRIBE.",
+            f"cannot pass Python relation {lexemes[index].text} to this function",
+            hint="Reference it after FROM or DESCRIBE.",
         )
     return index - 2, index + 1
 
@@ -130,8 +130,9 @@ def _check_unshadowed(name: str, source: Source, lexemes: list[Lexeme]) -> None:
         for index, lexeme in enumerate(lexemes):
             if folded(lexeme.identifier) in read and _defines(lexemes, index):
                 raise NotSupportedError(
-                    f'the relation "{name}" reads a table "{lexeme.identifier}", and WITH gives that name to another',
-                    hint="Give the common table expression another name.",
+                    f'relation "{name}" reads table "{lexeme.identifier}", which is hidden by a WITH query '
+                    "of the same name",
+                    hint="Rename the common table expression.",
                 )
 
 

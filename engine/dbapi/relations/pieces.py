@@ -22,7 +22,7 @@ _NAMES = (Kind.WORD, Kind.QUOTED)
 def checked(text: object) -> str:
     """A piece without the comments around it. Raises ParserException for what would reach beyond its place."""
     if not isinstance(text, str):
-        raise ParserException(f"SQL as a str or an Expression is expected, not {type(text).__name__}")
+        raise ParserException(f"expected an SQL string or an Expression, got {type(text).__name__}")
     lexemes, depth = significant(text), 0
     for lexeme in lexemes:
         depth += (lexeme.text in _OPENING) - (lexeme.text in _CLOSING)
@@ -77,7 +77,7 @@ def counts_on_columns(text: str) -> bool:
 def qualified(name: object) -> tuple[str, ...]:
     """The parts of the name of a table. One that SQL would not take without quotes, such as `my table`, is one part."""
     if not isinstance(name, str) or not name:
-        raise ProgrammingError(f"{name!r} is no name of a table", sqlstate="42602")
+        raise ProgrammingError(f"invalid table name {name!r}", sqlstate="42602")
     lexemes = significant(name)
     found = name_at(lexemes, 0)
     is_whole = found is not None and found[1] == len(lexemes) and lexemes[-1].end == len(name.rstrip())

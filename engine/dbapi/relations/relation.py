@@ -47,11 +47,11 @@ def new_alias() -> str:
 class Relation(Bound, Shortcuts):
     """A query that has not run yet, and from which others are made. Its methods raise errors.Error."""
 
-    pivot = Missing("Write the PIVOT in SQL, where a relation is named by its variable.")
-    unpivot = Missing("Write the UNPIVOT in SQL, where a relation is named by its variable.")
-    materialize = Missing("Keep its rows by create(), or by from_arrow(relation.to_arrow_table()).")
-    tf = Missing("Take fetchnumpy().")
-    preview = Missing("Take str(relation.limit(n)).")
+    pivot = Missing("Write the PIVOT in SQL, and reference the relation by its variable name.")
+    unpivot = Missing("Write the UNPIVOT in SQL, and reference the relation by its variable name.")
+    materialize = Missing("Store its rows with create() or from_arrow(relation.to_arrow_table()).")
+    tf = Missing("Use fetchnumpy().")
+    preview = Missing("Use str(relation.limit(n)).")
 
     def filter(self, filter_expr: str | Expression) -> Relation:
         """The rows for which a condition holds."""
@@ -161,7 +161,7 @@ class Relation(Bound, Shortcuts):
         member = getattr(type(self), name, None)
         if isinstance(member, Missing):
             raise member.error()
-        raise AttributeError(f"the relation has no member or column {name!r}", name=name, obj=self)
+        raise AttributeError(f"the relation has no attribute or column {name!r}", name=name, obj=self)
 
     def select_types(self, types: Iterable[Any]) -> Relation:
         """The columns that have one of these types."""
@@ -218,7 +218,7 @@ class Relation(Bound, Shortcuts):
         """
         kind = _JOINS.get(str(how).strip().lower())
         if kind is None:
-            raise InvalidInputException(f"{how!r} is no kind of join: there are {', '.join(_JOINS)}")
+            raise InvalidInputException(f"invalid join type {how!r}: valid types are {', '.join(_JOINS)}")
         text = _sql(condition, str)
         names = pieces.bare_names(text) if text.lower() not in ("true", "false") else None
         is_using = names is not None and not isinstance(condition, Expression)
@@ -273,7 +273,7 @@ class Relation(Bound, Shortcuts):
 
     def _table(self, method: str) -> str:
         if self.type != "TABLE_RELATION":
-            raise InvalidInputException(f"{method}() is for a relation that table() has given")
+            raise InvalidInputException(f"{method}() requires a relation returned by table()")
         return self._query.source
 
     # Making the next one.
@@ -317,7 +317,7 @@ class Relation(Bound, Shortcuts):
         if folded(self.alias) == folded(other.alias):
             raise InvalidInputException(
                 f'both relations have the alias "{self.alias}"',
-                hint="Give one of them another, by set_alias().",
+                hint="Use set_alias() to rename one of them.",
             )
         is_join = (
             self.type in ("JOIN_RELATION", "CROSS_PRODUCT_RELATION")
@@ -368,14 +368,14 @@ def _column(given: Any) -> Any:
 
 def _count(number: Any) -> int:
     if not hasattr(number, "__index__") or number < 0:
-        raise InvalidInputException(f"{number!r} is no number from 0 on")
+        raise InvalidInputException(f"expected a non-negative number, got {number!r}")
     return int(number)
 
 
 def _relation(other: object) -> Relation:
     if not isinstance(other, Relation):
         raise InvalidInputException(
-            f"a relation is expected, not a {type(other).__name__}",
-            hint="from_df() and from_arrow() make one of a frame.",
+            f"expected a relation, got {type(other).__name__}",
+            hint="Use from_df() or from_arrow() to create a relation.",
         )
     return other

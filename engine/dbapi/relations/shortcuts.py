@@ -24,7 +24,7 @@ def _aggregate(function: str) -> Callable[..., Relation]:
     ) -> Relation:
         return self._calling(function, expression, "", groups, window_spec, projected_columns)
 
-    method.__doc__ = f"`{function}` of each expression."
+    method.__doc__ = f"Compute `{function}` for each expression."
     return method
 
 
@@ -32,7 +32,7 @@ def _by_position(function: str) -> Callable[..., Relation]:
     def method(self: Shortcuts, expression: str, groups: str = "", projected_columns: str = "") -> Relation:
         return self._calling(function, expression, "", groups, "", projected_columns)
 
-    method.__doc__ = f"`{function}` of each expression."
+    method.__doc__ = f"Compute `{function}` for each expression."
     return method
 
 
@@ -48,7 +48,7 @@ def _of_two(function: str) -> Callable[..., Relation]:
         more = f", {pieces.checked(value_column)}"
         return self._calling(function, arg_column, more, groups, window_spec, projected_columns)
 
-    method.__doc__ = f"`{function}`: the one column, in the row that the other one picks."
+    method.__doc__ = f"Compute `{function}`: the value of one column in the row selected by the other."
     return method
 
 
@@ -64,7 +64,7 @@ def _quantile(function: str) -> Callable[..., Relation]:
         shares = f"[{', '.join(map(_share, q))}]" if isinstance(q, list) else _share(q)
         return self._calling(function, expression, f", {shares}", groups, window_spec, projected_columns)
 
-    method.__doc__ = f"`{function}` of each expression, at one share of the rows or at several."
+    method.__doc__ = f"Compute `{function}` for each expression at one or more quantiles."
     return method
 
 
@@ -77,7 +77,7 @@ def _ranking(function: str) -> Callable[..., Relation]:
     def method(self: Shortcuts, window_spec: str, projected_columns: str = "") -> Relation:
         return self._calling(function, None, "", "", window_spec, projected_columns)
 
-    method.__doc__ = f"`{function}` of each row in its window."
+    method.__doc__ = f"Compute `{function}` for each row in its window."
     return method
 
 
@@ -87,7 +87,7 @@ def _at_edge(function: str) -> Callable[..., Relation]:
     ) -> Relation:
         return self._calling(function, expression, "", "", window_spec, projected_columns)
 
-    method.__doc__ = f"`{function}` of each expression in the window."
+    method.__doc__ = f"Compute `{function}` for each expression over the window."
     return method
 
 
@@ -104,7 +104,7 @@ def _shifted(function: str) -> Callable[..., Relation]:
         more = f", {literal(offset)}, {pieces.checked(default_value)}{' IGNORE NULLS' * ignore_nulls}"
         return self._calling(function, expression, more, "", window_spec, projected_columns)
 
-    method.__doc__ = f"`{function}`: each expression in another row of the window."
+    method.__doc__ = f"Compute `{function}`: the value of each expression in another row of the window."
     return method
 
 
@@ -124,7 +124,7 @@ class Shortcuts(ABC):
     ) -> Relation:
         """more: what follows each expression inside the parentheses."""
         if groups and window:
-            raise InvalidInputException("groups and window_spec cannot both be given")
+            raise InvalidInputException("cannot specify both groups and window_spec")
         arguments = [""] if expression is None else pieces.listed(pieces.checked(expression))
         over = f" {pieces.checked(window)}" if window else ""
         items = [pieces.checked(projected)] if projected else []

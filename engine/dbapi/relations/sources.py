@@ -117,7 +117,7 @@ class Sources:
         connection, alias = self._self, alias or new_alias()
         connection._check_open()
         if not isinstance(text, str):
-            raise ParserException(f"a statement is a str, not {type(text).__name__}")
+            raise ParserException(f"statement must be a str, not {type(text).__name__}")
         statements = split_script(text).all_statements()
         if not statements:
             return outcome(connection, self._run_now(text, parameters, {}), alias)

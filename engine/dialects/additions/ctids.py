@@ -144,7 +144,7 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator
     first = index - 2 if text_at(lexemes, index - 1) == "." else index
     start, follows = lexemes[first].start, text_at(lexemes, index + 1).upper()
     if first != index and folded_at(lexemes, first) != _folded(rows.called):
-        raise _refused(lexemes[index], "of a table that is not the first")
+        raise _refused(lexemes[index], "of a table other than the first")
     literal = _literal(lexemes, index + 2)
     if follows == "BETWEEN" and literal is not None:
         low, end = literal
@@ -176,7 +176,7 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator
             yield Edit(start, lexemes[index + 4].end, rows.has_number_of(value.text, given))
             return
     if not rows.is_exact and (not _VERBS.isdisjoint(words) or not _COUNTED.isdisjoint(words)):
-        raise _refused(lexemes[index], "of rows without a whole number as their key")
+        raise _refused(lexemes[index], "of a table without an integer key")
     number = rows.number(rows.called)
     shown = (
         f"struct_pack(ctid_block := CAST({number} // {_OFFSETS} AS UINTEGER),"
@@ -202,5 +202,5 @@ def _folded(called: str) -> str:
 
 def _refused(lexeme: Lexeme, what: str) -> NotSupportedError:
     return NotSupportedError(
-        f"ctid {what} is not supported here", hint="Name the rows by a key.", position=lexeme.start + 1
+        f"ctid {what} is not supported here", hint="Identify the rows by a key.", position=lexeme.start + 1
     )

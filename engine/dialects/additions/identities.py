@@ -109,6 +109,6 @@ def _default(value: Piece) -> Edit:
     if value.offset is None or "$" in value.text:
         raise NotSupportedError(
             "OVERRIDING USER VALUE is not supported with a query or a parameter",
-            hint="Leave the identity column out of the statement.",
+            hint="Omit the identity column from the statement.",
         )
     return Edit(value.offset, value.offset + len(value.text), "DEFAULT")

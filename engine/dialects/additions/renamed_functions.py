@@ -78,8 +78,8 @@ _CODES = {
 }
 """By function and what it is told as its second argument."""
 _INSTEAD_OF_PG_DUMP = (
-    "pg_dump asks for more than there is. The command .dump of duckraft's shell prints the database as SQL, and"
-    " EXPORT DATABASE writes it into files."
+    "pg_dump is not supported. Use .dump in the duckraft shell to print the database as SQL, or EXPORT "
+    "DATABASE to write it to files."
 )
 _READ_AS = {"to_date": "DATE", "to_timestamp": "TIMESTAMPTZ"}
 _DEFINING = frozenset({"MACRO", "FUNCTION", "EXISTS", "INTO", "TABLE"})
@@ -153,8 +153,8 @@ def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], st
     if first.kind is Kind.PARAMETER and is_alone:
         return AT_RUN_TIME.format("".join(lexeme.text for lexeme in template)), form
     if first.kind is not Kind.STRING or not first.text.startswith("'") or not is_alone:
-        hint = "Write it into the statement: 'YYYY-MM-DD'."
-        raise _refused(name, first, "a template that is no constant", hint)
+        hint = "Use a string literal, such as 'YYYY-MM-DD'."
+        raise _refused(name, first, "a non-constant template", hint)
     text = first.text[1:-1].replace("''", "'")
     found = to_write(text) if name == "to_char" else to_read(text)
     if found is None:
@@ -170,12 +170,12 @@ def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], st
 
 def _hint(name: str, template: str) -> str:
     if name != "to_char":
-        return "strptime(text, '%d.%m.%y') reads a time by DuckDB's formats."
+        return "Use strptime(text, '%d.%m.%y') to parse a time with a DuckDB format."
     if not template.strip("FMSL90,.DG "):
-        return "format('{:,.2f}', 1234.5) writes a number."
+        return "Use format('{:,.2f}', 1234.5) to format a number."
     return (
-        "Plain text is quoted, 'YYYY\"T\"MM'; names are FMMonth and FMDay."
-        " strftime(at, '%d %B %Y') writes a time by DuckDB's formats."
+        "Quote literal text, as in 'YYYY\"T\"MM', and use FMMonth and FMDay for names. Or use strftime(at, "
+        "'%d %B %Y') with a DuckDB format."
     )
 
 

@@ -168,8 +168,9 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
     if text_at(lexemes, last + 1) == "(":
         if folded_at(lexemes, last) == "set_config":
             raise NotSupportedError(
-                "set_config() is only supported in a SELECT that lists nothing else, over PostgreSQL's protocol",
-                hint="Send SELECT set_config(…) or SET as a statement of its own.",
+                "set_config() is only supported over the PostgreSQL protocol, in a SELECT with no other "
+                "expressions",
+                hint="Run SELECT set_config(…) or SET as a separate statement.",
                 position=lexeme.start + 1,
             )
         if inlined := list(_inlined(lexemes, index, last, meaning)):

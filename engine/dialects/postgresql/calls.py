@@ -105,9 +105,9 @@ def _found(statement: Statement, text: str, pattern: tuple[int, int], escape: tu
     escaping = "" if escape is None else text_of(statement.lexemes[escape[0]])
     if written is None or escaping is None or pattern[1] - pattern[0] != 1:
         raise NotSupportedError(
-            "the pattern of substring must stand in the statement",
+            "the pattern of substring must be a string literal",
             position=lexeme.start + 1,
-            hint="regexp_extract takes a regular expression from anywhere.",
+            hint="Use regexp_extract for a non-constant pattern.",
         )
     regex = written if escape is None else part(written, escaping, lexeme)
     return f"regexp_extract_all({text}, {quote_string(regex)}, {min(groups_of(regex), 1)})[1]"
@@ -149,9 +149,9 @@ def _format(statement: Statement, index: int, spans: list[tuple[int, int]]) -> s
     pattern = text_of(lexemes[spans[0][0]]) if spans and spans[0][1] - spans[0][0] == 1 else None
     if pattern is None:
         raise NotSupportedError(
-            "the first argument of format must stand in the statement",
+            "the first argument of format must be a string literal",
             position=lexemes[index].start + 1,
-            hint="Put the text together with || or concat.",
+            hint="Build the string with || or concat.",
         )
     pieces, place, number = [], 0, 0
     for found in _PLACE.finditer(pattern):
@@ -207,9 +207,9 @@ def _regexp_match(statement: Statement, index: int, spans: list[tuple[int, int]]
     pattern = text_of(statement.lexemes[spans[1][0]]) if spans[1][1] - spans[1][0] == 1 else None
     if pattern is None:
         raise NotSupportedError(
-            "the pattern of regexp_match must stand in the statement",
+            "the pattern of regexp_match must be a string literal",
             position=statement.lexemes[index].start + 1,
-            hint="regexp_extract takes a regular expression from anywhere.",
+            hint="Use regexp_extract for a non-constant pattern.",
         )
     value, regex = statement.written(*spans[0]), quote_string(pattern)
     groups = range(1, groups_of(pattern) + 1) or [0]

@@ -59,9 +59,9 @@ def similar(statement: Statement, index: int) -> Iterator[Edit]:
 
 def _not_written(lexeme: Lexeme) -> NotSupportedError:
     return NotSupportedError(
-        "the pattern of SIMILAR TO must stand in the statement",
+        "the pattern of SIMILAR TO must be a string literal",
         position=lexeme.start + 1,
-        hint="~ takes a regular expression from anywhere.",
+        hint="Use the ~ operator for a non-constant pattern.",
     )
 
 
