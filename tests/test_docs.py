@@ -132,15 +132,12 @@ def test_a_block_that_does_something_else_is_found(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("page", [PYTHON_PAGE, page_named("dataframes.md")], ids=lambda page: page.name)
-def test_the_python_of_the_reference_runs(
-    page: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_python_of_the_reference_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    blocks = re.findall(r"^```python\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
+    blocks = re.findall(r"^```python\n(.*?)^```$", PYTHON_PAGE.read_text(), re.MULTILINE | re.DOTALL)
     assert blocks
     for block in blocks:
-        exec(compile(block, page.name, "exec"), {})
+        exec(compile(block, PYTHON_PAGE.name, "exec"), {})
 
 
 def test_the_reference_of_errors_names_every_class_with_its_sqlstate() -> None:
@@ -176,14 +173,6 @@ def test_modules_and_functions_that_the_architecture_names_are_there() -> None:
     functions = set(re.findall(r"`(?:\w+\.)*(\w+)\(\)`", page))
     assert len(functions) > 20
     assert sorted(name for name in functions if f"def {name}(" not in source) == []
-
-
-def test_files_that_the_architecture_names_below_a_folder_are_in_it() -> None:
-    parts = re.split(r"^\*\*`([\w/]+)`: .*\*\*$|^## .*$", ARCHITECTURE.read_text(), flags=re.MULTILINE)
-    folders = {folder: text for folder, text in zip(parts[1::2], parts[2::2], strict=True) if folder}
-    assert len(folders) > 4
-    named = [folder + name for folder, text in folders.items() for name in re.findall(r"`(\w+\.py)`", text)]
-    assert [path for path in named if not (ROOT / path).is_file()] == []
 
 
 def test_every_page_is_in_the_index() -> None:

@@ -52,7 +52,7 @@ def from_json(json_object: dict[str, Any]) -> Strategy:
     except CatalogFileError:
         raise
     except (AttributeError, Error, KeyError, TypeError, ValueError) as error:
-        raise CatalogFileError(f"the catalog holds a sharding strategy that is none: {error}") from error
+        raise CatalogFileError(f"invalid sharding strategy in the catalog: {error}") from error
 
 
 def _from_json(fields: dict[str, Any]) -> Strategy:

@@ -14,7 +14,7 @@ _HEAD = """\
 # Metrics
 
 Each node exports metrics about itself: for Prometheus at `/metrics` on the [dashboard's](monitoring.md) address, and in
-the table `duckraft.metrics`. The `# HELP` lines at `/metrics` describe each metric.
+the table `duckraft.metrics`.
 
 ```sql
 SHOW METRICS WHERE name = 'duckraft_statements_total';
@@ -52,7 +52,7 @@ def page() -> str:
     questions = "".join(f"| {question} | `{query}` |\n" for question, query in _QUESTIONS.items())
     parts = [_HEAD + questions]
     for group, metrics in _GROUPS:
-        rows = "".join(f"    {_series(one)}\n" for one in metrics)
+        rows = "".join(f"- `{_series(one)}`: {one.help}\n" for one in metrics)
         parts.append(f"## {group}\n\n{rows}")
     return "\n".join(parts)
 
