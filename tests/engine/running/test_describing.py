@@ -130,7 +130,7 @@ def test_temporary_tables_are_seen(session: Session) -> None:
 
 
 def test_a_named_parameter_is_refused(session: Session) -> None:
-    with pytest.raises(ProgrammingError, match="has a name"):
+    with pytest.raises(ProgrammingError, match="named parameter"):
         session.describe("SELECT $a")
 
 

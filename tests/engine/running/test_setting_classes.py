@@ -129,7 +129,7 @@ def test_a_replica_waits_for_memory(members: Members, caplog: pytest.LogCaptureF
     replica.caught_up()
     replica.run("SET memory_limit = '3MB'")
     primary.run("INSERT INTO t FROM range(200000)")
-    wait_for(lambda: replica.failures or "waits for memory" in caplog.text or None)
+    wait_for(lambda: replica.failures or "is waiting for memory" in caplog.text or None)
     assert replica.failures == []
     replica.run("RESET memory_limit")
     replica.caught_up()

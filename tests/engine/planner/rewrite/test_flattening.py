@@ -51,5 +51,5 @@ def test_the_subquery_is_taken_away(over: Bench, sql: str) -> None:
 )
 def test_others_stay(over: Bench, sql: str) -> None:
     found = over.rewritten(sql, moves=True)
-    assert found is None or "only joins" not in found.reason
+    assert found is None or "join-only" not in found.reason
     assert over.rewritten("SELECT max(v) FROM (SELECT id AS v FROM people)") is None

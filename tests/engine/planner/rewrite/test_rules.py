@@ -90,7 +90,9 @@ def test_a_semi_join_on_the_shard_key_goes_under_the_shards(session: Session) ->
     )
     plan = session.plan(sql)
     assert plan.tier is Tier.SPLIT
-    assert plan.reason.startswith("EXISTS is rewritten as a semi or anti join; each shard aggregates")
+    assert plan.reason.startswith(
+        "EXISTS is rewritten as a semi or anti join; each shard computes partial aggregates"
+    )
     assert len(plan.fragments()) == 1
     assert session.execute(sql).fetchall() == [("Bern", 25), ("Oslo", 25)]
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.engine.planner.rewrite.shop import shop
 
-REASON = "with itself is a grouping"
+REASON = "self-join is rewritten as GROUP BY"
 PAIRS = "FROM sales a, sales b WHERE a.paid = b.paid AND a.shop <> b.shop"
 SOME = "(VALUES (0), (0.25), (1), (1.25), (2), (3), (NULL)) AS v (k)"
 

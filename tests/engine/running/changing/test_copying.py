@@ -129,7 +129,7 @@ def test_lines_that_are_left_out_are_told(session: Session, tmp_path: Path, in_t
     for number in range(2):
         assert session.execute(f"COPY t (k, v) FROM '{file}' (IGNORE_ERRORS true)").rowcount == 3
         (notice,) = session.take_notices()
-        assert (notice.message, notice.sqlstate) == ('2 lines were left out of "t"', "01000")
+        assert (notice.message, notice.sqlstate) == ('2 lines were skipped while loading "t"', "01000")
         assert notice.detail is not None
         assert notice.detail.startswith("Line 3: "), number
         session.execute("DELETE FROM t WHERE k > 2")

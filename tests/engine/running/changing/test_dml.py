@@ -141,11 +141,14 @@ def test_explain_shows_the_shards_and_why_no_shard_can_do_it_alone(session: Sess
     lines = [line for (line,) in rows(session, "EXPLAIN DELETE FROM t WHERE k IN (SELECT b FROM u, t)")]
     assert "its rows depend on rows of other shards" in lines[1]
     assert lines[2] == "  u: all 3 shards (read at the gateway)"
-    assert "a row whose shard key changes moves" in str(
+    assert "updating the shard key can move rows between shards" in str(
         rows(session, "EXPLAIN UPDATE t SET k = 1 WHERE b = 2")
     )
     assert rows(session, "EXPLAIN MERGE INTO t USING u USING (k) WHEN MATCHED THEN DELETE")[0] == ("MERGE",)
-    assert rows(session, "EXPLAIN TRUNCATE t") == [("TRUNCATE",), ("  t: all 3 shards (every row goes)",)]
+    assert rows(session, "EXPLAIN TRUNCATE t") == [
+        ("TRUNCATE",),
+        ("  t: all 3 shards (all rows are deleted)",),
+    ]
     assert error_of(session, "EXPLAIN ROUTE DELETE FROM nosuch").sqlstate == "42P01"
     assert error_of(session, "EXPLAIN DELETE FROM t WHERE b IN (SELECT nosuch FROM u)").sqlstate == "42703"
     assert len(rows(session, "EXPLAIN ROUTE DELETE FROM t")) == 3

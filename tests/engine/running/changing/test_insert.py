@@ -193,7 +193,7 @@ def test_no_shard_for_a_row(database: Database, session: Session) -> None:
         "INSERT INTO p SELECT range, 1 FROM range(1, 34, 16)",
     ):
         error = error_of(session, sql)
-        assert (error.sqlstate, error.message) == ("23514", 'no shard of table "p" takes a row with k = 33')
+        assert (error.sqlstate, error.message) == ("23514", 'no shard of table "p" found for row with k = 33')
         assert error.hint
     assert contents(database) == before
 

@@ -31,7 +31,7 @@ def test_one_without_effect_says_so_and_duckdb_keeps_its_value(session: Session,
         session.execute(sql)
         assert duck.rows(connection, asked) == before
     (notice,) = session.take_notices()
-    assert notice.message.startswith(f'"{name}" has no effect here: ')
+    assert notice.message.startswith(f'setting "{name}" has no effect: ')
     assert rows(session, asked) != before
     session.execute(f"RESET {name}")
     assert rows(session, asked) == shown

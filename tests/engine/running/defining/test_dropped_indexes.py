@@ -55,7 +55,7 @@ def test_the_row_is_there_and_the_index_is_not(
     with caplog.at_level(logging.WARNING), Database.open(path) as database, database.session() as session:
         assert rows(session, "FROM t ORDER BY id") == expected
         assert rows(session, "SELECT DISTINCT index_name FROM duckdb_indexes()") == [("j",)]
-        assert [record.getMessage()[:30] for record in caplog.records] == ['the index "i" of "t" is droppe']
+        assert [record.getMessage()[:30] for record in caplog.records] == ['dropped index "i" of table "t"']
         session.execute("INSERT INTO t VALUES (10, 'x')")
         shutil.copytree(path, tmp_path / "again")
         session.execute("UPDATE t SET s = '7'")

@@ -122,7 +122,7 @@ def test_a_key_that_duckdb_keeps_to_the_table_itself_goes_first(session: Session
         for row in ("(3, 4, 1)", "(3, 1, 2)"):
             assert error_of(there, f"INSERT INTO c VALUES {row}").sqlstate == "23503"
     error = error_of(session, "ALTER TABLE c DROP CONSTRAINT c_p_fkey")
-    assert "refers to itself" in str(error.hint)
+    assert "references itself" in str(error.hint)
     listed = "SELECT constraint_name FROM duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'"
     assert rows(session, listed) == [("c_up_id_fkey",), ("c_p_id_fkey",)]
     session.execute("ALTER TABLE c DROP CONSTRAINT c_up_id_fkey")

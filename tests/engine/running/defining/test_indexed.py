@@ -85,7 +85,7 @@ def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
     create_as_before(session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
     error = error_of(session, "ALTER TABLE t RENAME v TO w")
     assert error.sqlstate == "2BP01"
-    assert "Foreign keys" in str(error.hint)
+    assert "Drop their foreign keys" in str(error.hint)
 
 
 @pytest.mark.parametrize(

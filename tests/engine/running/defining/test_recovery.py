@@ -181,7 +181,7 @@ def test_what_a_log_names_stays_while_a_reader_keeps_the_log_from_being_finished
         for sql in before:
             session.execute(sql)
         with pytest.raises(
-            OperationalError, match=f'{kind.lower()} "x" may be needed after a crash'
+            OperationalError, match=f'{kind.lower()} "x" may be needed for crash recovery'
         ) as caught:
             session.execute(f"DROP {kind} x")
         assert caught.value.sqlstate == "55006"

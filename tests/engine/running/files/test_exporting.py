@@ -258,8 +258,7 @@ def test_errors_of_export_and_import(filled: Session, tmp_path: Path) -> None:
     already = error_of(filled, f"IMPORT DATABASE '{tmp_path}'")
     assert (already.sqlstate, already.detail) == (
         "42P06",
-        "The statement of the export: CREATE SCHEMA s\n"
-        "It is in line 1 of schema.sql. Nothing of the export was kept.",
+        "Failing statement: CREATE SCHEMA s\nIt is at line 1 of schema.sql. Nothing was imported.",
     )
     assert rows(filled, "SELECT count(*) FROM t") == [(3,)]
 

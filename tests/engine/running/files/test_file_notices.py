@@ -93,7 +93,7 @@ def test_dates_that_can_be_read_both_ways(session: Session) -> None:
     session.execute("FROM 't.csv'")
     [notice] = session.take_notices()
     assert notice.hint == (
-        "The option dateformat = '%d/%m/%Y' settles it, '%m/%d/%Y' reads it the other way."
+        "Specify dateformat = '%d/%m/%Y' to confirm this, or '%m/%d/%Y' to read it the other way."
     )
     session.execute("TRUNCATE t")
     assert told(session, "COPY t FROM 't.csv' (DATEFORMAT '%m/%d/%Y')") == []
@@ -109,19 +109,19 @@ def test_dates_that_can_be_read_both_ways(session: Session) -> None:
             "31.12.26",
             "DATE",
             "with the year first, as 2031-12-26; all its dates could have the day first",
-            "dateformat = '%y.%m.%d' settles it, '%d.%m.%y' reads",
+            "dateformat = '%y.%m.%d' to confirm this, or '%d.%m.%y' to read",
         ),
         (
             "03/04/26",
             "DATE",
             "with the year first, as 2003-04-26; all its dates could have the day or the month first",
-            "dateformat = '%y/%m/%d' settles it, '%d/%m/%y' or '%m/%d/%y' reads",
+            "dateformat = '%y/%m/%d' to confirm this, or '%d/%m/%y' or '%m/%d/%y' to read",
         ),
         (
             "3/4/26 10:30",
             "TIMESTAMP",
             "with the year first, as 0003-04-26; all its dates could have the day or the month first",
-            "timestampformat = '%y/%m/%d %H:%M' settles it, '%d/%m/%y %H:%M' or '%m/%d/%y %H:%M' reads",
+            "timestampformat = '%y/%m/%d %H:%M' to confirm this, or '%d/%m/%y %H:%M' or '%m/%d/%y %H:%M' to read",
         ),
     ],
 )
@@ -130,13 +130,13 @@ def test_years_of_two_digits(session: Session, day: str, column: str, message: s
     assert rows(session, "SELECT typeof(day) FROM 't.csv'") == [(column,)]
     [notice] = session.take_notices()
     assert notice.message == f'column "day": {day} is read {message}'
-    assert str(notice.hint).startswith(f"The option {hint} ")
+    assert str(notice.hint).startswith(f"Specify {hint} ")
 
 
 def test_a_point_that_may_part_thousands(session: Session) -> None:
     Path("t.csv").write_text("id;price\n1;1.234\n2;2.500\n")
     assert told(session, "CREATE TABLE t AS FROM 't.csv'") == [
-        'column "price": the point in 1.234 is read as the decimal separator, not as one of thousands'
+        'column "price": the point in 1.234 is read as the decimal separator, not as a thousands separator'
     ]
     assert told(session, "COPY t FROM 't.csv' (DECIMAL_SEPARATOR '.')") == []
     session.execute("TRUNCATE t")
@@ -148,8 +148,8 @@ def test_a_header_in_another_order_than_the_table(session: Session) -> None:
     Path("t.csv").write_text("id,last,first\n1,Lovelace,Ada\n")
     session.execute("CREATE TABLE t (id INTEGER, first VARCHAR, last VARCHAR)")
     other = (
-        "t.csv: the header names the columns in another order (id, last, first)"
-        " than they are filled in (id, first, last)"
+        "t.csv: the column order in the header (id, last, first)"
+        " differs from the target columns (id, first, last)"
     )
     assert told(session, "COPY t FROM 't.csv'") == [other]
     assert told(session, "INSERT INTO t SELECT * FROM 't.csv'") == [other]
@@ -160,24 +160,26 @@ def test_a_header_in_another_order_than_the_table(session: Session) -> None:
 def test_a_title_above_the_header(session: Session) -> None:
     Path("t.csv").write_text("Report of 2026\n\nid,name\n1,a\n2,b\n")
     assert told(session, "FROM 't.csv'") == [
-        't.csv: the first 2 lines are passed over ("Report of 2026"), as the header seems to be below'
+        't.csv: the first 2 lines are skipped ("Report of 2026") because the header appears to be further down'
     ]
     assert told(session, "FROM read_csv('t.csv', skip = 2)") == []
     Path("t.csv").write_text("Report of 2026,,\nid,name,x\n1,a,2\n")
     [message] = told(session, "FROM 't.csv'")
-    assert "looks like the header, is read as a row" in message
+    assert "looks like the header and is read as a row" in message
 
 
 @pytest.mark.parametrize("text", ["Details,,,Values\nid,name,x,y\n1,a,2,3\n", "Report,\nid,name\n1,a\n"])
 def test_names_above_the_names(session: Session, text: str) -> None:
     Path("t.csv").write_text(text)
-    assert "looks like the header, is read as a row" in told(session, "FROM 't.csv'")[0]
+    assert "looks like the header and is read as a row" in told(session, "FROM 't.csv'")[0]
 
 
 def test_lines_that_are_taken_for_one_value(session: Session) -> None:
     Path("t.csv").write_text("id,name\n1,a\n   \n2,b\n3,c\n")
     [message] = told(session, "FROM 't.csv'")
-    assert message.startswith("t.csv: each line is read as one value, though most have 2 parted by ','")
+    assert message.startswith(
+        "t.csv: each line is read as one value, although most have 2 fields separated by ','"
+    )
 
 
 @pytest.mark.slow
@@ -196,7 +198,7 @@ def test_a_first_row_that_may_be_no_header(session: Session) -> None:
     Path("t.csv").write_text("Ada,Berlin\nBo,Paris\n")
     session.execute("CREATE TABLE t (name VARCHAR, city VARCHAR)")
     assert told(session, "COPY t FROM 't.csv'") == [
-        "t.csv: the first line (Ada, Berlin) is taken for a header, though it names no column of the table"
+        "t.csv: the first line (Ada, Berlin) is read as a header, although it names no column of the table"
     ]
     assert told(session, "COPY t FROM 't.csv' (HEADER false)") == []
     Path("t.csv").write_text("Name,Place\nBo,Paris\n")
@@ -231,7 +233,7 @@ def test_dates_of_json_that_can_be_read_both_ways(session: Session) -> None:
 
 
 def test_integers_beside_fractions_lose_digits(session: Session) -> None:
-    lost = 'column "a" is read as DOUBLE, which does not have all digits of 9007199254740993'
+    lost = 'column "a" is read as DOUBLE, which cannot hold all digits of 9007199254740993'
     Path("t.csv").write_text("a,b\n9007199254740993,x\n1.5,y\n")
     assert told(session, "FROM 't.csv'") == [lost]
     Path("t.json").write_text('{"a": 9007199254740993}\n{"a": 1.5}\n')
@@ -245,9 +247,7 @@ def test_integers_beside_fractions_lose_digits(session: Session) -> None:
 def test_numbers_of_json_that_lose_something(session: Session) -> None:
     Path("t.json").write_text('[{"a": "x", "id": 12345678901234567890123}]')
     [message] = told(session, "FROM 't.json'")
-    assert (
-        message == 'column "id" is read as DOUBLE, which does not have all digits of 12345678901234567890123'
-    )
+    assert message == 'column "id" is read as DOUBLE, which cannot hold all digits of 12345678901234567890123'
     Path("t.json").write_text("".join(f'{{"b": "x", "a": {number}}}\n' for number in [*range(30_000), 1.5]))
     assert told(session, "FROM 't.json'") == ['column "a" is read as BIGINT, in which 1.5 is rounded']
 

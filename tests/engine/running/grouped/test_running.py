@@ -153,7 +153,7 @@ def test_what_cannot_be_done_is_refused_and_changes_nothing(
     ],
 )
 def test_what_would_read_no_rows_here_says_so(session: Session, sql: str) -> None:
-    with pytest.raises(ProgrammingError, match='the rows of "t" are in groups of nodes'):
+    with pytest.raises(ProgrammingError, match='cannot read distributed table "t"'):
         session.execute(sql)
 
 
@@ -188,7 +188,7 @@ def test_the_table_is_there_when_the_database_opens_again(
     home.close()
     with Database.open(tmp_path / "home") as again:
         other = again.session()
-        with pytest.raises(NotSupportedError, match="no groups"):
+        with pytest.raises(NotSupportedError, match="no replication groups"):
             other.execute("SELECT count(*) FROM t")
         again.gateway.groups = InProcess(groups)
         assert other.execute("SELECT count(*) FROM t").fetchall() == [(1000,)]

@@ -49,7 +49,7 @@ def test_few_groups_are_made_on_the_shards_once_they_were_counted(
     assert (session.plan(FEW).tier, learned(session, FEW)) == (Tier.GATHER, [])
     read(session)
     assert session.plan(FEW).tier is Tier.SPLIT
-    assert learned(session, FEW)[0].startswith("  learned: about 7 groups, not ")
+    assert learned(session, FEW)[0].startswith("  learned: about 7 groups, instead of the estimated ")
     assert len(session.execute(FEW).fetchall()) == 7
     assert session.context.execution.was_known
 

@@ -192,14 +192,14 @@ def test_explain_tells_who_reads_what_and_why(helping: Helping, session: Session
     lines = [line for (line,) in session.execute(f"EXPLAIN {GROUPS}").fetchall()]
     told = next(line for line in lines if line.startswith("  nodes: "))
     assert all(f"n{number} reads shard" in told for number in helping.numbers())
-    assert told.endswith("(dealt by round robin)")
+    assert told.endswith("(assigned by round robin)")
 
 
 @pytest.mark.parametrize(
     ("binding", "before", "why"),
     [
-        ("auto", "SELECT 1", "it reads about 0 MB, of which others would take too little"),
-        ("nodes", "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "the transaction sees its own moment"),
+        ("auto", "SELECT 1", "it reads about 0 MB, too little to benefit from other nodes"),
+        ("nodes", "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "the transaction uses its own snapshot"),
     ],
 )
 def test_one_node_reads_alone_where_others_would_not_help(

@@ -433,7 +433,7 @@ def test_a_statement_that_is_stopped_leaves_its_task_at_work(database, monkeypat
     with held_before(monkeypatch, "fill"):
         session.execute("SET statement_timeout = '1s'")
         error = refused(session, "ALTER TABLE t SHARDS 3")
-    assert (error.sqlstate, error.hint[:14]) == ("57014", "Task 1 goes on")
+    assert (error.sqlstate, error.hint[:23]) == ("57014", "Task 1 is still running")
     database.session().execute("WAIT FOR TASK 1")
     assert database.sharding.table("t").shards == 3
 

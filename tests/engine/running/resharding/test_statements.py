@@ -136,7 +136,7 @@ def test_co_located_tables_go_along_by_cascade_or_follow_later(database):
     assert database.sharding.table("t").colocated_with == ("u",)
 
     session.execute("ALTER TABLE t SHARDS 4")
-    assert "co-located no longer with u" in session.take_notices()[0].message
+    assert "no longer be co-located with u" in session.take_notices()[0].message
     session.execute("ALTER TABLE u COLOCATE WITH t")
 
     assert database.sharding.table("t").colocated_with == ("u",)
@@ -340,7 +340,7 @@ def test_owners_change_their_tables_and_operators_all(database):
     assert refused(bob, "ALTER TABLE t ADD BOUND (5)").sqlstate == "42501"
     assert refused(ann, "ALTER TABLE t ADD BOUND ((FROM secret))").sqlstate == "42501"
     assert refused(ann, "SPLIT SHARD 0 OF t AT (5)").sqlstate == "42501"
-    with pytest.raises(Exception, match="RESHARD STEP is what tasks send"):
+    with pytest.raises(Exception, match="RESHARD STEP is reserved for internal use"):
         op.execute("RESHARD STEP ?", [b""])
     op.execute("SPLIT SHARD 0 OF t AT (5)")
     ann.execute("ALTER TABLE t SHARD BY HASH (id)")
@@ -357,7 +357,7 @@ def test_groups_that_differ_in_their_shards_say_that_they_keep_no_old_side(home,
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
     assert refused(session, "ALTER TABLE t SHARDS 4 REVERSIBLE FOR '1h'").sqlstate == "0A000"
     session.execute("ALTER TABLE t SHARD BY CONSISTENT HASH (id) SHARDS 2")
-    assert "cannot be kept" in session.take_notices()[0].message
+    assert "cannot keep the old layout" in session.take_notices()[0].message
     assert state(session) == "done"
     session.execute("ALTER TABLE t SHARD BY HASH (id)")
     assert state(session, 2) == "reversible"

@@ -43,7 +43,7 @@ def test_a_table_that_could_not_be_filled_again_is_not_changed(
     )
     run(session, *statements, "BEGIN", "DROP TABLE fine")
     error = error_of(session, "DROP TABLE t")
-    assert (error.sqlstate, "not be taken again" in error.detail) == ("25001", True)
+    assert (error.sqlstate, "not be reinserted" in error.detail) == ("25001", True)
     run(session, "ROLLBACK", "DROP TABLE t")
 
 
@@ -53,4 +53,4 @@ def test_rows_come_back_if_it_turns_out_later(database: Database, caplog: pytest
     run(database.session(), "SET GLOBAL TimeZone = 'Asia/Tokyo'")
     run(session, "ROLLBACK")
     assert (rows(session, "SELECT count(*) FROM t"), left_over(database)) == ([(1,)], [])
-    assert 'table "t" is restored without CHECK' in caplog.text
+    assert 'restored table "t" without CHECK' in caplog.text

@@ -266,4 +266,4 @@ def test_rollback_tells_that_attached_rows_stay(database: Database) -> None:
     session = database.session()
     run(session, "ATTACH ':memory:' AS side", "CREATE TABLE side.t (a INTEGER)")
     run(session, "BEGIN", "INSERT INTO side.t VALUES (1)", "ROLLBACK")
-    assert ["not undone" in notice.message for notice in session.take_notices()] == [True]
+    assert ["not rolled back" in notice.message for notice in session.take_notices()] == [True]

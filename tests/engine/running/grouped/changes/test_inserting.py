@@ -118,7 +118,7 @@ def test_options_of_copy_mean_the_same(session: Session, tmp_path: Path) -> None
     path.write_text("v|id\n1|2000\nx|2001\n3|2002\n")
     session.execute(f"COPY t FROM '{path}' (FORMAT csv, DELIMITER '|', HEADER, BY NAME, IGNORE_ERRORS)")
     (notice,) = session.take_notices()
-    assert "1 line was left out" in notice.message
+    assert "1 line was skipped" in notice.message
     found = session.execute("SELECT id, v, s, ts::VARCHAR FROM t WHERE id >= 2000 ORDER BY id").fetchall()
     assert found == [(2000, 1, None, "2026-01-01 00:00:00"), (2002, 3, None, "2026-01-01 00:00:00")]
 

@@ -60,7 +60,7 @@ def test_a_transaction_is_told_to_begin_again(behind) -> None:
     node, session = behind
     replace(node)
     session.execute("BEGIN")
-    with pytest.raises(SerializationError, match="made anew"):
+    with pytest.raises(SerializationError, match="was recreated"):
         session.execute("INSERT INTO u VALUES (1)")
     session.execute("ROLLBACK")
     assert node.primary.session().execute("FROM u").fetchall() == []

@@ -128,7 +128,7 @@ def test_a_group_that_is_lost_gets_the_change_when_it_is_back(
     with monkeypatch.context() as patched:
         patched.setattr(GroupSessions, "execute", but_not_west)
         for sql in ("ALTER TABLE t DROP COLUMN s", "SELECT count(*) FROM t"):
-            with pytest.raises(OperationalError, match='group "west" could not make it yet'):
+            with pytest.raises(OperationalError, match='group "west" could not apply it yet'):
                 session.execute(sql)
         session.execute("SELECT 1")
     assert "s" not in [column.name for column in session.execute("SELECT * FROM t WHERE id = 1").columns]
@@ -175,7 +175,7 @@ def test_several_tables_and_schemas_are_dropped_at_once(
     session.execute("CREATE TABLE here (a INTEGER)")
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.u (a INTEGER) ON GROUPS (east, west)")
-    with pytest.raises(Error, match="has tables"):
+    with pytest.raises(Error, match="contains table"):
         session.execute("DROP SCHEMA s")
     session.execute("DROP SCHEMA s CASCADE")
     session.execute("DROP TABLE IF EXISTS t, here, never")

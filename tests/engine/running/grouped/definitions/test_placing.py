@@ -190,7 +190,7 @@ def test_what_cannot_be_placed_says_why(session: Session, clause: str, sqlstate:
 
 
 def test_a_database_without_nodes_says_so() -> None:
-    with Database.open(None) as database, pytest.raises(Error, match="belongs to no cluster"):
+    with Database.open(None) as database, pytest.raises(Error, match="is not part of a cluster"):
         database.sharding.create_table("t", {"id": "BIGINT"}, Hash("id", nodes=["n1"]))
 
 

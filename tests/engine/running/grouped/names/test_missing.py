@@ -39,5 +39,5 @@ def test_the_tables_and_shards_that_are_needed_are_named(without_west: Session) 
     ):
         with pytest.raises(OperationalError, match='"west"') as caught:
             without_west.execute(sql).fetchall()
-        assert caught.value.detail == f"The group keeps {shards}."
+        assert caught.value.detail == f"The group stores {shards}."
     assert without_west.execute("FROM r WHERE id = 20").fetchall() == []

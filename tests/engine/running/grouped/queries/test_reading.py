@@ -85,7 +85,7 @@ def test_what_would_make_the_copies_differ_is_refused(both: Both) -> None:
         "INSERT INTO nation (n) VALUES (1) ON CONFLICT DO UPDATE SET name = random()",
         "CREATE TABLE x (a INTEGER, ts TIMESTAMP DEFAULT current_timestamp) REFERENCE ON GROUPS (east, west)",
     ):
-        with pytest.raises(NotSupportedError, match="another value"):
+        with pytest.raises(NotSupportedError, match="a different value"):
             both.session.execute(sql)
 
 
