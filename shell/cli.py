@@ -163,8 +163,8 @@ def shell_command(
     """
     if path in OTHERS:
         raise click.UsageError(
-            f"'{path}' must come first: duckraft {path} [OPTIONS]. To open a directory of that name, use ./"
-            f"{path}."
+            f"'{path}' must come first: duckraft {path} [OPTIONS]. To open a directory of that name, use "
+            f"./{path}."
         )
     with no_garbage_collection():
         from .program import run_program

@@ -161,8 +161,9 @@ class Sharding:
             return self._placement(found, 0)
         if kinds and len(kinds) != len(expressions):
             raise ProgrammingError(
-                f'''shard key ({", ".join(table.shard_key)}) of "{table.name}" requires {len(kinds)} value'''
-                f"{'s' * (len(kinds) > 1)}, not {len(expressions)}",
+                f"shard key ({', '.join(table.shard_key)}) of "
+                f'"{table.name}" requires {len(kinds)} '
+                f"value{'s' * (len(kinds) > 1)}, not {len(expressions)}",
                 sqlstate="42P17",
             )
         asked = ", ".join(

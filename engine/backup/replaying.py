@@ -160,8 +160,8 @@ class Replayed:
             # DuckDB's message may have values, which are not for everybody who may restore.
             log.error("could not replay position %d: %s", commit.position, error.message)
             raise LogDamagedError(
-                f"could not replay the commit at position {commit.position} on shard {number} ("
-                f"{error.sqlstate})",
+                f"could not replay the commit at position {commit.position} on shard {number} "
+                f"({error.sqlstate})",
                 hint="Restore to an earlier point in time, or from a later base backup.",
             ) from error
 

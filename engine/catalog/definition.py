@@ -246,8 +246,8 @@ def _evaluated(
 def _check_counts(clause: ShardClause, strategy: Strategy) -> None:
     if clause.shards is not None and clause.shards != strategy.shard_count:
         raise ProgrammingError(
-            f"SHARDS {clause.shards} conflicts with the sharding clause, which defines {strategy.shard_count}"
-            " shards",
+            f"SHARDS {clause.shards} conflicts with the sharding clause, which defines "
+            f"{strategy.shard_count} shards",
             sqlstate="42P17",
             hint="Omit SHARDS.",
             position=clause.position,

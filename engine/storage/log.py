@@ -253,8 +253,8 @@ class ShardLog:
         free_bytes, needed_bytes = found.f_bavail * found.f_frsize, self.size_bytes
         if free_bytes < needed_bytes:
             raise OperationalError(
-                f'not enough space for a checkpoint: {free_bytes} bytes are free on the disk of "'
-                f'{self._directory}", but up to {needed_bytes} are needed',
+                f"not enough space for a checkpoint: {free_bytes} bytes are free on the disk of "
+                f'"{self._directory}", but up to {needed_bytes} are needed',
                 sqlstate="53100",
                 hint="Free some space on this disk and try again. Committed data is safe in the log.",
             )

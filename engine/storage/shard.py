@@ -192,8 +192,8 @@ def _attach(connection: duck.Connection, number: int, path: Path, database_id: s
         ) from None
     if found != [(database_id, number)]:
         raise CatalogFileError(
-            f'shard file "{path}" belongs to another database or shard: found {found}, expected [('
-            f"{database_id!r}, {number})]",
+            f'shard file "{path}" belongs to another database or shard: found {found}, expected '
+            f"[({database_id!r}, {number})]",
             hint="Files of different databases were mixed. Restore the directory from one backup.",
         )
 

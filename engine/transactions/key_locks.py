@@ -126,8 +126,8 @@ def _lock(
             locking.shared.snapshots.is_stale(snapshot, one, value) for one in unseen
         ):
             raise SerializationError(
-                'could not serialize access due to a concurrent update that affects a key of table "'
-                f'{table.name}"',
+                "could not serialize access due to a concurrent update that affects a key of table "
+                f'"{table.name}"',
                 hint="Retry the transaction.",
             )
         if is_new:

@@ -161,8 +161,8 @@ class ClusterMember:
         except Error as error:
             if error.sqlstate == ITSELF:
                 raise OperationalError(
-                    f'node "{self.links.me.name}" is already running at {place} with another copy of "'
-                    f'{self.directory.path}"',
+                    f'node "{self.links.me.name}" is already running at {place} with another copy of '
+                    f'"{self.directory.path}"',
                     sqlstate="55006",
                     hint="A new node needs its own name and an empty directory. To move a node, stop it first.",
                 ) from None

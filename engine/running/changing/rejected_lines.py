@@ -41,8 +41,8 @@ def telling_rejects(
             line, why = duck.rows(connection, first)[0]
             connections.notices.append(
                 Notice(
-                    f'''{count:,} {("line was" if count == 1 else "lines were")} skipped while loading "'''
-                    f'{table.name}"',
+                    f"{count:,} {('line was' if count == 1 else 'lines were')} skipped while loading "
+                    f'"{table.name}"',
                     sqlstate="01000",
                     detail=f"Line {line}: {why}",
                     hint="Use STORE_REJECTS true to save all skipped lines in the table reject_errors.",

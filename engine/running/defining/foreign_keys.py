@@ -60,8 +60,8 @@ def without_keys_on(
         ]
         if hit and not cascade:
             raise ProgrammingError(
-                f'cannot drop {what} of table "{table.name}" because foreign key "{hit[0].name}" of table "'
-                f'{child.name}" references it',
+                f'cannot drop {what} of table "{table.name}" because foreign key "{hit[0].name}" of table '
+                f'"{child.name}" references it',
                 sqlstate="2BP01",
                 hint=f"ALTER TABLE {child.name} DROP CONSTRAINT {hit[0].name} first.",
             )

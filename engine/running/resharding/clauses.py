@@ -197,8 +197,8 @@ def _check_linked(plan: planning.Plan, strategy: Strategy, position: int) -> Non
     first, *others = plan.source.tables
     if others and strategy.key != first.strategy.key:
         raise NotSupportedError(
-            f'cannot change the shard key because table "{others[0].name}" must stay co-located with table "'
-            f'{first.name}"',
+            f'cannot change the shard key because table "{others[0].name}" must stay co-located with table '
+            f'"{first.name}"',
             hint="Omit CASCADE, or drop the foreign key that links the tables.",
             position=position,
         )

@@ -55,8 +55,7 @@ def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
             number = parts.bound_at(parts.ranges_of(current), _bound(sites, current, request.values))
             if number is None:
                 raise ProgrammingError(
-                    f'''({", ".join(request.values)}) is not a range bound of table "'''
-                    f'{current.tables[0].name}"',
+                    f'({", ".join(request.values)}) is not a range bound of table "{current.tables[0].name}"',
                     sqlstate="42704",
                     hint=f"The table is defined with {layouts.strategy_of(current).clause()}.",
                 )

@@ -221,8 +221,8 @@ def is_other_order(header: Sequence[str], filled: Sequence[str]) -> bool:
 def other_order(what: str, header: Sequence[str], filled: Sequence[str], hint: str) -> Notice:
     """That the columns of a table get the values of others. what: has the header."""
     return Notice(
-        f"{what}: the column order in the header ({', '.join(header)}) differs from the target columns ("
-        f"{', '.join(filled)})",
+        f"{what}: the column order in the header ({', '.join(header)}) differs from the target columns "
+        f"({', '.join(filled)})",
         hint=hint,
         severity="WARNING",
     )
