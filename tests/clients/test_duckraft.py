@@ -71,7 +71,7 @@ def test_sqlalchemy(server: Server) -> None:
 
 def test_sqlalchemy_encrypts_as_the_url_says(server: Server) -> None:
     engine = sa.create_engine(f"{server.url}?sslmode=verify-full")
-    with pytest.raises(sa.exc.OperationalError, match="does not encrypt"):
+    with pytest.raises(sa.exc.OperationalError, match="does not support TLS"):
         engine.connect()
     engine = sa.create_engine(server.url, connect_args={"sslmode": "verify-full"})
     with pytest.raises(sa.exc.InterfaceError, match="sslmode: not to be chosen here"):

@@ -128,7 +128,7 @@ def test_copy_tells_what_is_odd_about_a_file(server: Server, tmp_path: Path) -> 
     table = "CREATE TABLE loaded (id VARCHAR, name VARCHAR)"
     done = server.psql("-c", table, "-c", rf"\copy loaded FROM '{file}' CSV HEADER")
     assert done.returncode == 0
-    assert "in another order (name, id) than they are filled in (id, name)" in done.stderr
+    assert "order in the header (name, id) differs from the target columns (id, name)" in done.stderr
     file.write_text("id,name\n21,Eve\n", encoding="utf-16")
     done = server.psql("-c", rf"\copy loaded FROM '{file}' CSV HEADER")
     assert (done.returncode != 0, "looks like UTF-16" in done.stderr) == (True, True)

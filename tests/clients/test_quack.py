@@ -189,7 +189,7 @@ def test_a_server_takes_users_over_tls(tmp_path: Path) -> None:
         try:
             listening = dict(process.stdout.readline().split() for _ in range(2))
             port = int(listening["quack"].rpartition(":")[2])
-            with pytest.raises(RefusedError, match="encrypted connections only"):
+            with pytest.raises(RefusedError, match="only encrypted connections"):
                 duck.attach(port, "ada:a secret")
             duck(f"SET ca_cert_file = '{certificate}'")
             with pytest.raises(RefusedError, match="Authentication failed"):

@@ -48,7 +48,7 @@ def test_any_node_sets_verifies_and_restores(tmp_path: Path) -> None:
 
             assert client.execute("SHOW COMMITS OF t").fetchall()[-1][3] == "DROP TABLE t"
             assert client.execute(f"RESTORE TABLE t AS OF '{moment}'").fetchall()[0][:2] == ("t", 2)
-            assert [str(notice).split(":")[0] for notice in notices] == ["a foreign key was left out"]
+            assert [str(notice).split(":")[0] for notice in notices] == ["a foreign key was not restored"]
             assert [
                 client.execute(sql).fetchall() for sql in ("SELECT * FROM t ORDER BY id", typed)
             ] == before

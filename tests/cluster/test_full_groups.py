@@ -33,7 +33,7 @@ def test_changes_are_refused_for_the_disk_and_taken_again(tmp_path: Path) -> Non
         cluster["n1"].ask("CREATE TABLE large (v VARCHAR) SHARD BY HASH (v) ON GROUPS (g1)")
         strike(cluster, cluster["n3"], Fault.FILL)
         until(lambda: insert() == "53100")
-        assert 'the group "g1" can take changes: the disk is full on n3' in errors[-1].message
+        assert 'the group "g1" can accept writes: the disk is full on n3' in errors[-1].message
         mend(cluster, cluster["n3"], Fault.FILL)
         until(lambda: not insert())
         assert cluster.bugs() == []

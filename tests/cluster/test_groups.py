@@ -141,7 +141,7 @@ def test_nobody_waits_for_a_primary_that_hangs(cluster: Cluster, visitor: Visito
             visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 1 AS a")
         visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 2 AS a")
         assert comes_true(lambda: visitor.guest.look() or session.closed)
-        with pytest.raises(OperationalError, match='the group "g1" cannot be used now') as refused:
+        with pytest.raises(OperationalError, match='the group "g1" is unavailable') as refused:
             session.execute("COMMIT")
         assert (refused.value.sqlstate, refused.value.outcome_known) == ("57P03", True)
     finally:

@@ -34,4 +34,4 @@ def test_a_browser_sees_a_node_die_and_an_alert_fire(tmp_path: Path) -> None:
         expect(alert).to_contain_text("firing")
         assert complaints == []
         watched.kill()
-        expect(page.locator("#live")).to_contain_text("no answer since")
+        expect(page.locator("#live")).to_contain_text("no response since")

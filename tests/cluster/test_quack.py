@@ -61,7 +61,7 @@ def test_clients_of_a_replica_read_and_change_and_keep_their_sessions_in_a_failo
         client("DELETE FROM home")
         primary.kill()
         duck("INSERT INTO x.made VALUES (43)")
-        with pytest.raises(RefusedError, match="tried again"):
+        with pytest.raises(RefusedError, match="if retried"):
             client("DELETE FROM made")
         client("ROLLBACK")
         assert client("SELECT (SELECT count(*) FROM home), max(a) FROM made") == [(3000, 43)]

@@ -98,7 +98,7 @@ def test_a_standby_follows_across_its_failover_and_takes_over_when_the_source_bu
                 lost = standby.primary()
                 others = [each for each in standby.nodes.values() if each is not lost]
                 goes_on(others[0])
-                with pytest.raises(Error, match="is a standby"):
+                with pytest.raises(Error, match="cannot write to a standby"):
                     others[0].ask("DELETE FROM events")
                 lost.kill()
                 standby.primary()

@@ -91,7 +91,7 @@ def test_a_proof_is_good_for_one_exchange() -> None:
     client_final = client.get_client_final().encode()
     another = AUTHENTICATION.exchange("ada")
     another.first(SCRAM, client_first)
-    with pytest.raises(OperationalError, match="another exchange"):
+    with pytest.raises(OperationalError, match="a different exchange"):
         another.final(client_final)
     exchange.final(client_final)
     with pytest.raises(OperationalError, match="malformed"):

@@ -161,7 +161,7 @@ def test_a_client_that_does_not_log_in_is_told_and_left(database: Database) -> N
         serving(database, Shouting, limits=Limits(login_timeout_s=0.05)) as running,
         connect(running.port) as client,
     ):
-        assert read_all(client) == b"08006 the time for logging in is over\n"
+        assert read_all(client) == b"08006 authentication timed out\n"
 
 
 def test_stopping_lets_what_runs_end_and_tells_the_idle(database: Database) -> None:

@@ -133,7 +133,7 @@ def test_the_database_admin_takes_admin_statements_only(server: Serving) -> None
     with connect(server, "admin") as client:
         assert [row[0] for row in rows(client, "SHOW DATABASES")] == ["duckraft"]
         assert len(rows(client, "SHOW HELP")) == len(rows(client, "HELP"))
-        with pytest.raises(psycopg.errors.SyntaxError, match="admin commands only"):
+        with pytest.raises(psycopg.errors.SyntaxError, match="only admin commands"):
             client.execute("SELECT 1")
         assert rows(client, "SHOW VERSION")
 

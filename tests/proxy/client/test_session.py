@@ -386,7 +386,7 @@ def test_who_comes_to_the_port_for_postgresql_is_told_at_once(database: Database
     with serving(database, PostgresConnection) as running, pytest.raises(OperationalError) as caught:
         connect_remote(f"duckraft://127.0.0.1:{running.port}?connect_timeout=20")
     assert caught.value.sqlstate == "08006"
-    assert "port for the line protocol" in str(caught.value.hint)
+    assert "the line protocol port" in str(caught.value.hint)
 
 
 def test_a_server_that_says_nothing_is_not_waited_for_for_ever() -> None:
@@ -446,7 +446,7 @@ def test_a_person_is_asked_if_no_password_is_to_be_had(
 ) -> None:
     monkeypatch.delenv("DUCKRAFT_PASSWORD", raising=False)
     monkeypatch.setenv("DUCKRAFT_PASSFILE", str(tmp_path / "none"))
-    with pytest.raises(OperationalError, match="a password is needed"):
+    with pytest.raises(OperationalError, match="a password is required"):
         connect_remote(url(guarded))
     asked = []
 
@@ -500,14 +500,14 @@ def test_a_client_can_have_a_certificate_of_its_own(
             assert remote.session().execute("SELECT 1").fetchall() == [(1,)]
         key.chmod(0o644)
         try:
-            with pytest.raises(OperationalError, match="may be read by others"):
+            with pytest.raises(OperationalError, match="is accessible to other users"):
                 connect_remote(place)
         finally:
             key.chmod(0o600)
 
 
 def test_a_server_that_does_not_encrypt_is_left_if_it_must(running: Serving) -> None:
-    with pytest.raises(OperationalError, match="does not encrypt"):
+    with pytest.raises(OperationalError, match="does not support TLS"):
         connect_remote(f"{url(running)}?sslmode=require")
 
 

@@ -130,7 +130,7 @@ def test_the_environment_comes_before_the_file(passwords: Path, monkeypatch: pyt
 
 def test_a_password_file_that_others_may_read_is_refused(passwords: Path) -> None:
     passwords.chmod(0o644)
-    with pytest.raises(OperationalError, match="may be read by others"):
+    with pytest.raises(OperationalError, match="is accessible to other users"):
         Target("h", 1, "ada").find_password()
 
 

@@ -101,8 +101,8 @@ def test_the_plan_of_a_session_is_a_tree(database: Database, node: Watching) -> 
         assert "<small>tier </small>split" in plan
         assert "fragment_1" in plan
         session.execute("SELECT ?", [1]).fetchall()
-        assert "There is no plan to show" in node.ask(f"/sessions/{session.name}/plan").text
-    assert "It has ended" in node.ask("/sessions/s0/plan").text
+        assert "No plan is available" in node.ask(f"/sessions/{session.name}/plan").text
+    assert "The statement has finished" in node.ask("/sessions/s0/plan").text
 
 
 def test_many_who_look_leave_room_for_those_who_probe(
@@ -112,14 +112,17 @@ def test_many_who_look_leave_room_for_those_who_probe(
         assert next(changes)
         monkeypatch.setattr(application, "MOST_STREAMS", 1)
         refused = node.ask("/changes")
-        assert (refused.status, refused.text) == (503, "Too many look at this node now.\n")
+        assert (refused.status, refused.text) == (503, "Too many dashboard connections to this node.\n")
 
 
 def test_without_users_nobody_stops_anything(node: Watching) -> None:
     origin = f"http://{node.page.address}"
     assert "operates" not in node.ask("/").text
     refused = node.ask("/sessions/s1/end", "POST", Origin=origin)
-    assert (refused.status, refused.text) == (403, "Without users there is nobody who may do that here.\n")
+    assert (refused.status, refused.text) == (
+        403,
+        "This action requires a logged-in user, and the database has no users.\n",
+    )
 
 
 def test_what_was_told_of_alerts_is_among_the_events(database: Database, node: Watching) -> None:

@@ -52,13 +52,13 @@ def test_nothing_is_wrong_while_nodes_join() -> None:
         (
             snapshot(PRIMARY, node("n2", health=70, ailments="it aches")),
             Level.WARNING,
-            "Node n2 is not well: it aches",
+            "Node n2 is unhealthy: it aches",
         ),
-        (snapshot(node("n1"), node("n2")), Level.CRITICAL, "There is no primary: changes wait"),
+        (snapshot(node("n1"), node("n2")), Level.CRITICAL, "There is no primary: writes are waiting"),
         (
             snapshot(PRIMARY, state={"state": "paused"}),
             Level.WARNING,
-            "This server is paused: statements wait",
+            "This server is paused: statements are waiting",
         ),
     ],
 )
@@ -79,14 +79,14 @@ def test_a_lost_node_is_told_with_the_time_at_which_it_was_lost_last() -> None:
 def test_the_loss_of_most_nodes_comes_first() -> None:
     lost = [node(name, status="down") for name in ("n2", "n3")]
     found = find(snapshot(PRIMARY, *lost))
-    assert found[0].what == "Only 1 of 3 nodes are there: nothing can be changed"
+    assert found[0].what == "Only 1 of 3 nodes are reachable: writes are unavailable"
     assert len(found) == 3
 
 
 def test_a_replica_that_is_far_behind_is_told_with_since_when() -> None:
     replicas = [{"node": "n2", "is_present": True, "lag_s": 600.0}]
     (found,) = find(snapshot(PRIMARY, node("n2"), replicas=replicas))
-    assert (found.what, found.since) == ("Node n2 is behind", EARLIER)
+    assert (found.what, found.since) == ("Node n2 is lagging", EARLIER)
 
 
 def test_who_waits_for_long_is_told_with_who_is_in_the_way() -> None:
@@ -104,8 +104,8 @@ def test_who_waits_for_long_is_told_with_who_is_in_the_way() -> None:
         now = time.time()
         assert find(replace(snapshot(PRIMARY, **seen), taken_at=now)) == []
         (found,) = find(replace(snapshot(PRIMARY, **seen), taken_at=now + 60))
-        assert found.what.startswith(f"Session {waiter.name} waits for ")
-        assert found.advice == f"It is kept by {holder.name}."
+        assert found.what.startswith(f"Session {waiter.name} is waiting for ")
+        assert found.advice == f"Blocked by {holder.name}."
         holder.close()
         thread.join()
 

@@ -47,7 +47,7 @@ def test_a_page_that_hears_nothing_says_so_and_asks_again() -> None:
         expect(live).to_have_text("live")
         page.route("**/changes", lambda _: None)  # Nobody answers, and nobody hangs up.
         page.clock.fast_forward(10_000)
-        expect(live).to_contain_text("no answer since")
+        expect(live).to_contain_text("no response since")
         page.unroute("**/changes")
         page.route("**/changes", lambda route: route.fulfill(status=503), times=1)
         page.clock.fast_forward(10_000)

@@ -29,9 +29,9 @@ def fall_behind(cluster: FakeCluster) -> None:
     ("trouble", "why"),
     [
         (lambda _: None, None),
-        (lose_quorum, "most nodes of the cluster are not heard from"),
+        (lose_quorum, "a majority of the nodes is unreachable"),
         (lose_primary, "no primary is known"),
-        (fall_behind, "the node is more than 10 s behind"),
+        (fall_behind, "replication lag exceeds 10 s"),
     ],
 )
 def test_a_node_is_ready_that_has_caught_up_and_knows_a_primary(

@@ -44,7 +44,7 @@ def test_where_there_are_users_one_logs_in_who_may_monitor(node: Watching) -> No
     refused = node.ask("/", log_in="bo:short")
     assert (refused.status, refused.text) == (
         403,
-        "bo needs the right MONITOR: GRANT MONITOR ON SYSTEM TO …\n",
+        "bo needs the MONITOR privilege: GRANT MONITOR ON SYSTEM TO …\n",
     )
     assert node.ask("/", log_in="ada:wrong").status == 401
     assert node.ask("/", log_in="nobody:wrong").status == 401

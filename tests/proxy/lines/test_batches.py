@@ -149,20 +149,20 @@ def test_none_count_of_rows_that_do_not_come_to_their_end(remote: RemoteSession,
 
 
 def test_a_row_that_fits_into_no_line_is_refused(remote: RemoteSession) -> None:
-    with pytest.raises(ProgrammingError, match="one row takes") as caught:
+    with pytest.raises(ProgrammingError, match="a single row is") as caught:
         remote.execute(INSERT, None, rows(1, 16 << 20).to_reader())
     assert (caught.value.sqlstate, count(remote)) == ("54000", 0)
 
 
 def test_one_bad_line_fails_the_statement(remote: RemoteSession) -> None:
     remote._send(b'{"rows": "no base64"}\n')
-    with pytest.raises(DataError, match="not base64"):
+    with pytest.raises(DataError, match="not valid base64"):
         remote.execute(INSERT, None, rows(2).to_reader())
     assert count(remote) == 0
 
 
 def test_a_server_of_an_earlier_version_is_sent_no_rows(remote: RemoteSession) -> None:
     remote._wire.takes_arrow = False
-    with pytest.raises(NotSupportedError, match="earlier version"):
+    with pytest.raises(NotSupportedError, match="version is too old"):
         remote.execute(INSERT, None, rows(2).to_reader())
     assert count(remote) == 0

@@ -48,7 +48,7 @@ def test_sound_rows_pass(column: pa.Array) -> None:
     ids=["other bytes", "cut off", "no UTF-8", "index", "time"],
 )
 def test_unsound_rows_are_refused(data: bytes) -> None:
-    with pytest.raises(DataError, match="no sound Arrow"):
+    with pytest.raises(DataError, match="invalid Arrow data"):
         checked_schema(data)
 
 
@@ -61,5 +61,5 @@ def test_compressed_rows_are_refused(column: pa.Array) -> None:
 @pytest.mark.parametrize("name", ["bit", "hugeint"])
 def test_bytes_that_duckdb_would_take_unseen_are_refused_at_any_depth(name: str) -> None:
     nested = pa.ListArray.from_arrays([0, 1], opaque(name, pa.array([b""])))
-    with pytest.raises(NotSupportedError, match=f'column "c" has values of the Arrow extension {name}'):
+    with pytest.raises(NotSupportedError, match=f'column "c" has unsupported Arrow extension type {name}'):
         checked_schema(stream(nested))

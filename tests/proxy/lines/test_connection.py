@@ -365,7 +365,7 @@ def test_a_version_that_is_not_spoken_is_told(running: Serving) -> None:
         client.send({"login": {"protocol": 2}})
         reply = client.read()["error"]
     assert reply["sqlstate"] == "0A000"
-    assert "speaks version 1" in reply["hint"]
+    assert "supports version 1" in reply["hint"]
 
 
 def test_a_second_log_in_is_refused_and_changes_nothing(running: Serving) -> None:
@@ -417,7 +417,7 @@ def test_a_truncated_frame_is_reported(client: Client, cut: int) -> None:
     (only,) = client.rest()
     assert (only["error"]["sqlstate"], only["error"]["message"]) == (
         "08P01",
-        "the connection ended inside a frame",
+        "connection closed inside a frame",
     )
 
 

@@ -63,7 +63,7 @@ def test_a_drained_node_gives_its_replica_away_once_the_nodes_are_calm(home: Fix
     home.live(1)
     assert (home.nodes, begun_move(home.cluster.store)) == (NEW, None)
     statement = "ALTER REPLICATION GROUP g1 ON NODES (n1, n3)"
-    assert home.noted == [f"group g1: n2 is drained; runs {statement}", f"{statement} is done after 0.0 s"]
+    assert home.noted == [f"group g1: n2 is drained; runs {statement}", f"{statement} finished in 0.0 s"]
 
 
 @pytest.mark.parametrize(

@@ -54,7 +54,7 @@ def test_a_failover_that_finds_no_successor_ends_as_soon_as_that_is_known() -> N
 
     cluster, status = _primary_of({1, 2, 3}, hand_over)
     started_at = time.monotonic()
-    with pytest.raises(OperationalError, match="no other node could take it"):
+    with pytest.raises(OperationalError, match="no other node could take over"):
         cluster.fail_over(None, 10.0)
     assert time.monotonic() - started_at < 5
 
@@ -71,7 +71,7 @@ def test_a_repair_is_done_when_the_node_has_begun_anew_and_not_before() -> None:
     )
     played: Any = None
     cluster = NodeCluster(node.links, node.replica, played, played, duties, played, played)
-    with pytest.raises(OperationalError, match="does not follow again"):
+    with pytest.raises(OperationalError, match="has not resumed replication"):
         cluster.repair("n2", 0.0)  # It has not even noticed yet.
 
     def begin_anew(*_: object) -> list[bytes]:

@@ -36,17 +36,17 @@ def test_it_belongs_to_one_process_and_one_node(tmp_path: Path) -> None:
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"format": 1}', '{"format": 1, "addresses": []}'])
 def test_a_damaged_file_is_refused_and_left_as_it_is(text: str, tmp_path: Path) -> None:
     (tmp_path / FILE_NAME).write_text(text)
-    with pytest.raises(OperationalError, match="is damaged"):
+    with pytest.raises(OperationalError, match="is corrupt"):
         NodeDirectory.open(tmp_path, "n1")
     assert (tmp_path / FILE_NAME).read_text() == text
 
 
 def test_a_format_of_a_later_version_is_told(tmp_path: Path) -> None:
     (tmp_path / FILE_NAME).write_text('{"format": 2}')
-    with pytest.raises(OperationalError, match="has the format 2"):
+    with pytest.raises(OperationalError, match="has format 2"):
         NodeDirectory.open(tmp_path, "n1")
 
 
 def test_what_cannot_be_a_directory_is_told(tmp_path: Path) -> None:
-    with pytest.raises(OperationalError, match="cannot make the directory"):
+    with pytest.raises(OperationalError, match="cannot create the directory"):
         NodeDirectory.open(tmp_path / "a" / "b", "n1")

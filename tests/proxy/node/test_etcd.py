@@ -152,7 +152,7 @@ def test_a_primary_that_does_not_know_all_members_leaves_it_to_another_to_put_th
 
 def test_a_second_cluster_cannot_take_the_keys_of_the_first(nodes: Nodes) -> None:
     nodes.start("n1")
-    with pytest.raises(ProgrammingError, match="belong to a cluster already"):
+    with pytest.raises(ProgrammingError, match="already belong to a cluster"):
         nodes.start("other")
 
 
@@ -207,18 +207,18 @@ def test_nodes_that_disagree_about_the_store_do_not_come_together(nodes: Nodes, 
     assert etcd is not None
     nodes.etcd = None
     itself = nodes.start("alone")
-    with pytest.raises(ProgrammingError, match="and this node names none"):
+    with pytest.raises(ProgrammingError, match="but this node has no --etcd"):
         nodes.start("n2", in_etcd.address)
     nodes.etcd = etcd
-    with pytest.raises(ProgrammingError, match="itself, and not in etcd"):
+    with pytest.raises(ProgrammingError, match="built-in coordination store, not etcd"):
         nodes.start("n3", itself.address)
     nodes.etcd = replace(etcd, prefix=f"{etcd.prefix}other/")
     nodes.start("elsewhere")
-    with pytest.raises(ProgrammingError, match="belong to another cluster"):
+    with pytest.raises(ProgrammingError, match="belong to a different cluster"):
         nodes.start("n4", in_etcd.address)
     nodes.stop("n1")
-    with pytest.raises(ProgrammingError, match="belong to another cluster"):
+    with pytest.raises(ProgrammingError, match="belong to a different cluster"):
         nodes.start("n1")
     nodes.etcd = None
-    with pytest.raises(ProgrammingError, match="in etcd, and none is named"):
+    with pytest.raises(ProgrammingError, match="uses etcd as its coordination store, but --etcd is not set"):
         nodes.start("n1")

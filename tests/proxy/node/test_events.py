@@ -35,7 +35,7 @@ def test_each_change_is_noted_once() -> None:
         ("well", "n2"),
         ("lost", "n2"),
     ]
-    assert events.latest()[3].message == "node n2 is not well: the disk is full"
+    assert events.latest()[3].message == "node n2 is unhealthy: the disk is full"
     assert counts == {"present": 2, "primary": 1, "unwell": 1, "well": 1, "lost": 1}
 
 

@@ -26,9 +26,9 @@ def restored(tmp_path: Path) -> Path:
 
 
 def test_the_source_is_never_where_a_node_writes(restored: Path, tmp_path: Path) -> None:
-    with pytest.raises(Error, match="belongs to no cluster"):
+    with pytest.raises(Error, match="is not part of a cluster"):
         NodeDirectory.open(restored, "n1")
-    with pytest.raises(Error, match="keeps its own files"):
+    with pytest.raises(Error, match="stores its own files"):
         founding.check(tmp_path, restored.rename(tmp_path / "database"))
 
 

@@ -35,7 +35,7 @@ def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.Mon
 
         with monkeypatch.context() as broken:
             broken.setattr(database.gateway, "asking", failing)
-            assert "the database answers with errors: the database has been invalidated" in look()
+            assert "the database returns errors: the database has been invalidated" in look()
         assert not any("errors" in ailment for ailment in look())
 
 
@@ -47,7 +47,7 @@ def test_a_node_whose_disk_hangs_is_not_well(monkeypatch: pytest.MonkeyPatch) ->
     with Database.open(shards=1) as database:
         health = Health(database.gateway)
         health.look()
-        until(lambda: "the database or its disk does not answer" in health.state(status, is_full=False)[1])
+        until(lambda: "the database or its disk is not responding" in health.state(status, is_full=False)[1])
         goes_on.set()
         until(lambda: health.state(status, is_full=False) == (100, ()))
 

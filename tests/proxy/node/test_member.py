@@ -176,7 +176,7 @@ def test_a_node_with_an_older_copy_of_its_directory_is_refused(nodes: Nodes, tmp
     nodes.stop("n3")
     (nodes.path / "n3").rename(tmp_path / "newest")
     (tmp_path / "older").rename(nodes.path / "n3")
-    with pytest.raises(OperationalError, match="is an older copy") as caught:
+    with pytest.raises(OperationalError, match="is an outdated copy") as caught:
         nodes.start("n3")
     assert 'REMOVE NODE "n3"' in str(caught.value.hint)
     shutil.rmtree(nodes.path / "n3")

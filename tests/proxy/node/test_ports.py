@@ -23,5 +23,8 @@ def test_one_that_is_taken_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> No
     first = free_ports(1)[0]
     monkeypatch.setattr(ports, "LOWEST", first)
     monkeypatch.setattr(ports, "HIGHEST", first + 1)
-    with socket.create_server(("127.0.0.1", first)), pytest.raises(OperationalError, match="no 1 free ports"):
+    with (
+        socket.create_server(("127.0.0.1", first)),
+        pytest.raises(OperationalError, match="could not find 1 free ports"),
+    ):
         free_ports(1)

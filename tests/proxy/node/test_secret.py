@@ -18,7 +18,7 @@ def test_who_founds_a_cluster_gets_a_secret_that_stays(tmp_path: Path) -> None:
 
 
 def test_who_joins_has_the_secret_or_is_told_to_get_it(tmp_path: Path) -> None:
-    with pytest.raises(OperationalError, match="there is no secret") as caught:
+    with pytest.raises(OperationalError, match=r"cluster secret file .* does not exist") as caught:
         read_secret(tmp_path, None, makes=False)
     assert "--secret-file" in (caught.value.hint or "")
     make_secret(tmp_path / "given")
@@ -28,5 +28,5 @@ def test_who_joins_has_the_secret_or_is_told_to_get_it(tmp_path: Path) -> None:
 def test_a_secret_that_others_may_read_is_refused(tmp_path: Path) -> None:
     make_secret(tmp_path / "secret")
     (tmp_path / "secret").chmod(0o640)
-    with pytest.raises(OperationalError, match="may be read by others"):
+    with pytest.raises(OperationalError, match="is accessible to other users"):
         read_secret(tmp_path, None, makes=True)

@@ -130,7 +130,7 @@ def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
             session.hand_in(batch(1))
             session.hand_in(batch(2))
             assert session.execute("SELECT 1").fetchall() == [(1,)]
-            with pytest.raises(OperationalError, match="cannot keep the rows"):
+            with pytest.raises(OperationalError, match="cannot store the uploaded rows"):
                 session.execute(INSERT)
         session.hand_in(batch(3))
         assert session.execute(INSERT).rowcount == 1
@@ -202,7 +202,7 @@ def test_a_server_that_stops_says_so_before_anything_is_done(serving_pair: Pair)
     assert (caught.value.retryable, caught.value.outcome_known) == (True, True)
     with (
         serving_pair.here.open(2, BOB, 10) as late,
-        pytest.raises(OperationalError, match="the server stops"),
+        pytest.raises(OperationalError, match="the server is shutting down"),
     ):
         late.execute("SELECT 1")
 
@@ -216,7 +216,7 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
 
     with serving_pair.here.open(2, BOB, 10) as session:
         monkeypatch.setattr(RemoteSession, "execute", refuse)
-        for whose, told in (("", "there"), ("g1", "g1 cannot be used now: there")):
+        for whose, told in (("", "there"), ("g1", "g1 is unavailable: there")):
             session.whose = whose
             with pytest.raises(OperationalError, match=f"^{told} is no primary"):
                 session.execute("SELECT 1")

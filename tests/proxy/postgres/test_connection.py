@@ -104,7 +104,7 @@ def test_who_fails_too_often_has_to_wait(database: Database) -> None:
     with serving(database, PostgresConnection) as running:
         running.server.log_ins = LogIns(database, now=lambda: 0.0)
         told = [refusal(running, password="wrong") for _ in range(4)]
-        assert "too many log-ins have failed" in told[-1]
+        assert "too many failed login attempts" in told[-1]
         assert [one.refused for one in running.server.listenings] == [4]
     # Who knocks all the time does not push all else out of the audit log.
     assert [one["outcome"] for one in database.gateway.access.audit.entries()[1:]] == ["28P01"] * 3
@@ -153,7 +153,7 @@ def test_connections_are_encrypted_where_that_is_wanted(
         requires_tls=True,
         certificate_hash=certificate_hash(certificate[0]),
     ) as running:
-        assert "encrypted connections only" in refusal(running, password="secret")
+        assert "only encrypted connections" in refusal(running, password="secret")
         with connect(
             running, password="secret", sslmode="verify-full", sslrootcert=str(certificate[0]), host="localhost",
             channel_binding="require",
@@ -222,7 +222,7 @@ def test_a_server_without_certificate_says_so(server: Serving) -> None:
 @pytest.mark.quick
 def test_a_key_that_others_may_read_is_refused(certificate: tuple[Path, Path]) -> None:
     certificate[1].chmod(0o644)
-    with pytest.raises(OperationalError, match="may be read by others"):
+    with pytest.raises(OperationalError, match="is accessible to other users"):
         server_context(*certificate)
 
 
@@ -285,7 +285,7 @@ def test_a_stop_lets_a_transaction_end_and_tells_the_idle(database: Database) ->
         busy.execute("INSERT INTO t VALUES (1)")
         stopping = threading.Thread(target=running.stop)
         stopping.start()
-        assert "the server stops" in end_of(idle)
+        assert "due to shutdown" in end_of(idle)
         busy.execute("COMMIT")
         stopping.join()
     with database.session() as session:
@@ -295,7 +295,7 @@ def test_a_stop_lets_a_transaction_end_and_tells_the_idle(database: Database) ->
 def test_an_idle_connection_is_told_when_it_ends(database: Database) -> None:
     with serving(database, PostgresConnection) as running, connect(running) as client:
         running.server.limits = Limits(idle_timeout_s=0.1)  # Not before: a log-in may be held up for as long.
-        assert "idle for too long" in end_of(client)
+        assert "idle timeout" in end_of(client)
 
 
 def end_of(client: psycopg.Connection[Any]) -> str:

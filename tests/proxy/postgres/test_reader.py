@@ -84,7 +84,7 @@ def test_every_message_is_read_as_it_was_meant() -> None:
         m.CopyDone(),
         m.CopyFail("no more"),
         m.FunctionCall(7),
-        ("08P01", "a message of type 'Q' ends too soon", m.Query),
+        ("08P01", "message of type 'Q' is truncated", m.Query),
         m.Terminate(),
     ]
 

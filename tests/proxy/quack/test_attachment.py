@@ -93,7 +93,7 @@ def test_who_fails_often_must_wait(running: Serving, session: Session) -> None:
     for _ in range(3):
         with pytest.raises(RefusedError, match="28P01"):
             Client(running.port, "ada:wrong")
-    with pytest.raises(RefusedError, match="too many log-ins have failed"):
+    with pytest.raises(RefusedError, match="too many failed login attempts"):
         Client(running.port, "ada:secret")
     until(lambda: not running.server.connections)
 
@@ -167,7 +167,7 @@ def test_a_lease_that_is_not_renewed_ends_session_and_transaction(running: Servi
 def test_heartbeats_keep_a_lease_but_are_no_use_of_the_session(session: Session) -> None:
     with serving(session.database, QuackConnection, limits=Limits(idle_timeout_s=2.0)) as running:
         client = Client(running.port, lease_s=15)
-        with pytest.raises(RefusedError, match="idle for too long"):
+        with pytest.raises(RefusedError, match="idle timeout"):
             until(lambda: not client.send(wire.Heartbeat()))
 
 
@@ -204,7 +204,7 @@ def test_a_server_that_stops_lets_a_transaction_end_over_new_sockets(
     working("DELETE FROM t")
     stopped = asyncio.run_coroutine_threadsafe(running.server.stop(), running.server.loop)
     until(lambda: len(_ask(session, LISTED)) == 1 and len(running.server.connections) == 1)
-    with pytest.raises(RefusedError, match=r"server stops|Invalid connection id"):
+    with pytest.raises(RefusedError, match=r"due to shutdown|server is shutting down|Invalid connection id"):
         idle("SELECT 1")
     with pytest.raises(RefusedError, match="57P03"):
         Client(running.port)

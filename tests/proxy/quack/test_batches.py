@@ -39,7 +39,7 @@ def test_few_are_made_ahead_and_none_while_too_much_is_not_acknowledged(
         batches.acknowledge(1)
         await _settle()
         assert [one.done() for one in asked] == [True] * 6 + [False]
-        with pytest.raises(Error, match="no batch 1"):
+        with pytest.raises(Error, match="batch 1 does not exist"):
             await batches.numbered(1)
         batches.fail(Error("over"))
         with pytest.raises(Error, match="over"):

@@ -62,9 +62,9 @@ def test_what_is_no_http_is_told_so(client: Client) -> None:
 
 def test_only_a_session_may_send_much_and_not_beyond_the_limit(session: Session) -> None:
     with serving(session.database, QuackConnection, limits=Limits(message_bytes=1 << 20)) as running:
-        with pytest.raises(RefusedError, match="longer than 65536"):
+        with pytest.raises(RefusedError, match="exceeds the limit of 65536"):
             Client(running.port, "x" * (4 << 20))
-        with pytest.raises(RefusedError, match="longer than 1048576"):
+        with pytest.raises(RefusedError, match="exceeds the limit of 1048576"):
             Client(running.port)(f"SELECT '{'x' * (4 << 20)}'")
 
 

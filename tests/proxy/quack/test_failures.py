@@ -27,7 +27,7 @@ def test_errors_are_of_the_kinds_of_duckdb(client: Client) -> None:
 def test_the_text_has_all_that_quack_has_no_place_for() -> None:
     error = OperationalError("lost", sqlstate="57P03", detail="more", hint="Wait.", retryable=True)
     assert error_response(error).message.splitlines() == [
-        "lost", "DETAIL: more", "HINT: Wait.", "SQLSTATE: 57P03 (it may succeed if it is tried again)",
+        "lost", "DETAIL: more", "HINT: Wait.", "SQLSTATE: 57P03 (it may succeed if retried)",
     ]  # fmt: skip
     assert "may have taken effect" in error_response(OperationalError("lost", outcome_known=False)).message
 

@@ -92,9 +92,11 @@ def test_a_stream_that_is_not_whole_inserts_nothing(client: Client, fault: str) 
     if fault == "cancelled":
         client.send(wire.CancelRequest(begun.query_uuid))
     elif fault == "other types":
-        with pytest.raises(RefusedError, match="other columns"):
+        with pytest.raises(RefusedError, match="differ from those declared"):
             client.send_rows("s", 1, ("BIGINT", "VARCHAR"), [(5, "e")])
-    why = {"cancelled": "Interrupted", "other types": "other columns"}.get(fault, "of the 2 batches")
+    why = {"cancelled": "Interrupted", "other types": "differ from those declared"}.get(
+        fault, "do not match the 2 batches"
+    )
     with pytest.raises(RefusedError, match=why):
         client.send(wire.SendDataRequest("s", total_batches=2))
     with pytest.raises(RefusedError, match=why):
@@ -105,10 +107,10 @@ def test_a_stream_that_is_not_whole_inserts_nothing(client: Client, fault: str) 
 def test_what_cannot_run_is_refused_before_any_row_is_sent(client: Client) -> None:
     with pytest.raises(RefusedError, match="42P01"):
         client.prepare(INSERT.replace("main.t", "nosuch"), 0)
-    with pytest.raises(RefusedError, match="takes the id of a stream"):
+    with pytest.raises(RefusedError, match="expects a stream id"):
         client("FROM scan_data_from_quack_client('s')")
-    with pytest.raises(RefusedError, match="needs a query_uuid"):
+    with pytest.raises(RefusedError, match="requires a query_uuid"):
         client.own(INSERT)
-    with pytest.raises(RefusedError, match="no statement reads"):
+    with pytest.raises(RefusedError, match="no statement is reading"):
         client.send_rows("other", 1, TYPES, [(4, "d")])
     assert client("SELECT 'scan_data_from_quack_client(' AS text") == [("scan_data_from_quack_client(",)]

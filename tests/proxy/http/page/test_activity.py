@@ -30,8 +30,8 @@ def test_everybody_who_waits_is_shown_once_however_many_they_wait_for() -> None:
     queue = [transaction(number, *range(number)) for number in range(40)]
     shown = locks(snapshot(transactions={"n1": queue}))
     assert shown.count("<pre>") == 40
-    assert shown.index("<b>s0 on n1</b> is waiting, keeps others waiting") < shown.index(
-        "<b>s1 on n1</b> waits"
+    assert shown.index("<b>s0 on n1</b> is waiting, blocking others") < shown.index(
+        "<b>s1 on n1</b> is waiting for"
     )
 
 
@@ -56,5 +56,5 @@ def test_the_looks_at_rules_of_alerts_are_nobodys_statements() -> None:
             "s1", None, "embedded", address, "alerts", "active", None, BEGUN, BEGUN, "SELECT 1 > 5"
         )
 
-    assert "Nothing runs" in running(snapshot(sessions={"": [session(None)]}))
+    assert "No running statements" in running(snapshot(sessions={"": [session(None)]}))
     assert "1 &gt; 5" in running(snapshot(sessions={"": [session("a:1")]}))

@@ -38,5 +38,5 @@ def test_settings_that_were_changed_are_seen_at_once() -> None:
     ]
     at_once, _, folded = configuration(snapshot([], settings)).partition("<details>")
     assert ("haste" in at_once, "patience" in at_once) == (True, False)
-    assert "1 setting of the cluster" in folded
+    assert "1 cluster setting" in folded
     assert "patience" in folded

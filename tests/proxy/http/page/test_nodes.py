@@ -26,8 +26,8 @@ def test_groups_of_nodes_tell_who_is_missing() -> None:
         {"group_name": "east", "nodes": ["n1", "n2"], "primary_node": "n1", "present_nodes": ["n1"]}
     ]
     shown = str(nodes(Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[], groups=groups)))
-    assert "n1, n2 (not there)" in shown
-    assert "Group of nodes" not in str(nodes(Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[])))
+    assert "n1, n2 (unreachable)" in shown
+    assert "Replication group" not in str(nodes(Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[])))
 
 
 def test_groups_of_nodes_tell_who_is_behind_or_not_well() -> None:
@@ -39,4 +39,4 @@ def test_groups_of_nodes_tell_who_is_behind_or_not_well() -> None:
         {"group_name": "west", "node": "n1", "lag_s": 99.0, "ailments": None},
     ]
     snapshot = Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[], groups=groups, group_replicas=replicas)
-    assert ">n1, n2 (12 s behind; the disk is full), n3<" in str(nodes(snapshot))
+    assert ">n1, n2 (lagging by 12 s; the disk is full), n3<" in str(nodes(snapshot))

@@ -71,7 +71,7 @@ def test_it_makes_no_directory_on_a_machine_that_lacks_the_cluster_s(played: Pla
         played.tell()
     assert not Path(played.home.location).exists()
     Objects.open(played.home.location).create()
-    with pytest.raises(Error, match="does not find the timeline"):
+    with pytest.raises(Error, match="cannot find timeline"):
         played.tell()
 
 

@@ -122,7 +122,7 @@ def test_a_group_without_a_primary_is_named_and_not_waited_for_again(
     monkeypatch.setattr(module, "_LOST_S", 0.3)
     groups = home.groups((sys.executable, "-c", ""))
     try:
-        with pytest.raises(ProgrammingError, match='no group "g1"'):
+        with pytest.raises(ProgrammingError, match='group "g1" does not exist'):
             groups.open_session("g1", ADA, 0.1)
         home.records.create("g1", ["n1"])
         for _ in range(2):
@@ -141,7 +141,7 @@ def test_a_node_that_has_stopped_is_nobody_s_guest(home: Home) -> None:
     groups = home.groups()
     groups.close()
     home.records.create("g1", ["n2"])
-    with pytest.raises(OperationalError, match="stopping"):
+    with pytest.raises(OperationalError, match="shutting down"):
         groups.open_session("g1", ADA, 0.1)
 
 

@@ -26,7 +26,7 @@ def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest
         with monkeypatch.context() as patched:
             patched.setattr(asking, "_end", is_away)
             transfer(session, "till", "e")
-        assert "cannot be seen yet" in session.take_notices()[0].message
+        assert "is not yet visible" in session.take_notices()[0].message
         assert rows(session, "SELECT cash FROM till") == [(100,)]
         upkeep = settling.Settling(home)
         try:

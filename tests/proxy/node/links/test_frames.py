@@ -52,9 +52,9 @@ def test_messages_arrive_whole_however_the_stream_is_cut(sizes: list[int], cuts:
 
 def test_a_length_is_refused_before_the_body_comes() -> None:
     claim = struct.pack("<IBBHI", 1 << 31, Kind.DATA, 0, 0, 0)
-    with pytest.raises(OperationalError, match="a frame of 2147483648 bytes, where 262144 are the most"):
+    with pytest.raises(OperationalError, match="frame of 2147483648 bytes exceeds the limit of 262144"):
         read(claim, [])
-    with pytest.raises(OperationalError, match="where 4096 are the most"):
+    with pytest.raises(OperationalError, match="exceeds the limit of 4096"):
         Header.parse(frame(Kind.HELLO, bytes(5000))[:HEADER_BYTES], limit=4096)
 
 
@@ -70,10 +70,10 @@ def test_a_flipped_bit_is_noticed_or_keeps_the_frame_waiting(at: int, bit: int) 
 
 def test_a_message_of_too_many_pieces_is_refused() -> None:
     stream = b"".join(message_frames(bytes(4 * PIECE_BYTES)))
-    with pytest.raises(OperationalError, match="a message of more than 524288 bytes"):
+    with pytest.raises(OperationalError, match="message exceeds the limit of 524288 bytes"):
         read(stream, [], limit=2 * PIECE_BYTES)
 
 
 def test_a_frame_of_an_unknown_kind_is_refused() -> None:
-    with pytest.raises(OperationalError, match="unknown kind 99"):
+    with pytest.raises(OperationalError, match="unknown frame kind 99"):
         Header.parse(struct.pack("<IBBHI", 0, 99, 0, 0, 0))

@@ -42,7 +42,7 @@ def test_both_learn_who_the_other_is_and_what_for() -> None:
     "other", [acceptor(b"another secret than this"), acceptor(binding=b"another certificate")]
 )
 def test_another_secret_or_another_channel_fails(other: Handshake) -> None:
-    with pytest.raises(OperationalError, match="another secret") as raised:
+    with pytest.raises(OperationalError, match="different cluster secret") as raised:
         greet(dialer(), other)
     assert raised.value.sqlstate == "28P01"
 
@@ -51,7 +51,7 @@ def test_the_dialer_notices_an_acceptor_without_the_secret() -> None:
     one, other = dialer(), acceptor(b"another secret than this")
     other.hear(one.hello())
     one.hear(other.hello())
-    with pytest.raises(OperationalError, match="another secret"):
+    with pytest.raises(OperationalError, match="different cluster secret"):
         one.check(other.proof())
 
 
@@ -66,9 +66,9 @@ def test_nothing_that_was_overheard_helps() -> None:
     again = acceptor()
     again.hear(hello)
     again.hello()
-    with pytest.raises(OperationalError, match="another secret"):
+    with pytest.raises(OperationalError, match="different cluster secret"):
         again.check(proof)
-    with pytest.raises(OperationalError, match="another secret"):
+    with pytest.raises(OperationalError, match="different cluster secret"):
         one.check(proof)  # One's own proof, sent back.
 
 
@@ -77,7 +77,7 @@ def test_a_greeting_that_was_changed_on_the_way_fails() -> None:
     changed = json.loads(one.hello()) | {"service": "remove"}
     other.hear(json.dumps(changed).encode())
     one.hear(other.hello())
-    with pytest.raises(OperationalError, match="another secret"):
+    with pytest.raises(OperationalError, match="different cluster secret"):
         other.check(one.proof())
 
 
@@ -87,7 +87,7 @@ def greeting(**changes: Any) -> bytes:
 
 def test_versions_must_meet_and_what_is_new_does_not_harm() -> None:
     assert acceptor().hear(greeting(newest=7, colour="green")).newest == 7
-    with pytest.raises(OperationalError, match="speaks versions 2 to 3") as raised:
+    with pytest.raises(OperationalError, match="supports node protocol versions 2 to 3") as raised:
         acceptor().hear(greeting(oldest=2, newest=3))
     assert raised.value.sqlstate == "0A000"
 
@@ -113,6 +113,6 @@ def test_versions_must_meet_and_what_is_new_does_not_harm() -> None:
     ],
 )
 def test_a_malformed_greeting_is_refused(data: bytes) -> None:
-    with pytest.raises(Error, match="the greeting is malformed") as raised:
+    with pytest.raises(Error, match="malformed greeting") as raised:
         acceptor().hear(data)
     assert raised.value.sqlstate == "08P01"

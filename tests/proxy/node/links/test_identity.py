@@ -11,7 +11,7 @@ from .nodes import identity
 
 
 def test_a_secret_that_could_be_guessed_is_refused() -> None:
-    with pytest.raises(ProgrammingError, match="has 6 bytes, and needs 16"):
+    with pytest.raises(ProgrammingError, match="6 bytes, but at least 16"):
         Credentials(b"secret")
     assert "sixteen" not in repr(Credentials(b"sixteen bytes, at least"))
 

@@ -149,7 +149,7 @@ def test_a_handler_that_fails_loses_its_message_only(caplog: pytest.LogCaptureFi
         nodes[0].send(2, 2, b"")
         nodes[0].send(2, 1, b"next")
         assert inbox.get(timeout=PATIENCE_S) == (1, b"next")
-    assert "a message of node 1 on channel 2 could not be handled" in caplog.text
+    assert "could not handle a message from node 1 on channel 2" in caplog.text
 
 
 # Coming and going.
@@ -224,7 +224,7 @@ def test_whoever_waits_for_a_node_that_falls_silent_is_told(credentials: Credent
             silent.wait(PATIENCE_S)
             sock.settimeout(PATIENCE_S)
             assert sock.recv(1) == b""
-            assert "nothing came for 0.5 s" in error_of(nodes[0], 2)
+            assert "no data received for 0.5 s" in error_of(nodes[0], 2)
             release.set()
         until(lambda: nodes[0].states()[0].is_connected, "connecting again")
 
@@ -300,7 +300,7 @@ def test_an_answer_that_takes_too_long_is_an_error() -> None:
         nodes[1].serve("wait", lambda *_: [b""] if release.wait(PATIENCE_S) else [])
 
         def ask() -> OperationalError:
-            with pytest.raises(OperationalError, match="in time") as raised:
+            with pytest.raises(OperationalError, match="timed out") as raised:
                 list(nodes[0].ask(2, "wait", b"", 0.05))
             return raised.value
 
@@ -308,11 +308,11 @@ def test_an_answer_that_takes_too_long_is_an_error() -> None:
             pass  # On a busy machine it may take as long to connect.
         release.set()
         assert (error.sqlstate, error.outcome_known) == ("08006", False)
-        assert "did not answer in time" in error.message
+        assert "timed out" in error.message
 
 
 def test_a_request_that_nobody_knows_is_refused() -> None:
-    with linked() as nodes, pytest.raises(ProgrammingError, match='does not know the request "dance"'):
+    with linked() as nodes, pytest.raises(ProgrammingError, match='does not support the request "dance"'):
         nodes[0].ask(2, "dance", b"", PATIENCE_S)
 
 
@@ -346,7 +346,7 @@ def test_who_asks_for_much_does_not_wait_as_long_for_a_machine_that_is_gone(
     monkeypatch.setattr("duckraft.proxy.node.links.links.CONNECT_S", 0.05)
     with linked(1) as (node,), socket.create_server(("127.0.0.1", 0)) as silent:
         began_s = time.monotonic()
-        with pytest.raises(OperationalError, match="no answer in time"):
+        with pytest.raises(OperationalError, match=": timed out"):
             node.ask(f"127.0.0.1:{silent.getsockname()[1]}", "backup", b"", 2 * PATIENCE_S)
         assert time.monotonic() - began_s < PATIENCE_S
 
@@ -402,7 +402,7 @@ def test_a_node_that_joins_reaches_only_what_is_meant_for_it() -> None:
         member.serve("join", lambda peer, _: [b"c 2"] if peer.node.number == 0 else [], joining=True)
         member.serve("checksums", lambda *_: [])
         address = str(member.listen(ANY_PORT))
-        with pytest.raises(OperationalError, match="must have joined") as raised:
+        with pytest.raises(OperationalError, match="has not joined") as raised:
             newcomer.ask(address, "checksums", b"", PATIENCE_S)
         assert raised.value.sqlstate == "28000"
 
@@ -432,7 +432,7 @@ def test_a_node_that_joins_and_does_not_read_its_answer_keeps_nobody_from_stoppi
 @pytest.mark.parametrize(
     ("stranger", "secret", "message"),
     [
-        (identity(2), b"the secret of others", "has another secret"),
+        (identity(2), b"the secret of others", "has a different cluster secret"),
         (identity(2, "other"), CREDENTIALS.secret, "belongs to another cluster"),
         (NodeIdentity("c", 2, "n2", "d1"), CREDENTIALS.secret, "connected to itself"),
         (NodeIdentity("c", 2, "n1", "d2"), CREDENTIALS.secret, 'the name "n1" belongs to another node'),
@@ -449,7 +449,7 @@ def test_who_does_not_belong_is_refused_on_both_sides(
         for one, to in ((other, address), (node, others)):
             with pytest.raises(Error, match=message):
                 one.ask(to, "anything", b"", PATIENCE_S)
-        until(lambda: "refused a connection from 127.0.0.1" in caplog.text, "a line in the log")
+        until(lambda: "rejected a connection from 127.0.0.1" in caplog.text, "a line in the log")
         node.learn(2, others)
         assert message in error_of(node, 2)
 
@@ -472,12 +472,12 @@ def test_certificates_of_another_authority_and_none_at_all_are_refused(tmp_path:
         address = str(node.listen(ANY_PORT))
         with (
             Links(identity(2), Credentials(secret, tls[1])) as other,
-            pytest.raises(OperationalError, match="could not agree on encryption"),
+            pytest.raises(OperationalError, match="TLS handshake between nodes failed"),
         ):
             other.ask(address, "anything", b"", PATIENCE_S)
         with pytest.raises(OperationalError):
             plain.ask(address, "anything", b"", PATIENCE_S)
-        with pytest.raises(OperationalError, match="could not agree on encryption"):
+        with pytest.raises(OperationalError, match="TLS handshake between nodes failed"):
             node.ask(str(plain.listen(ANY_PORT)), "anything", b"", PATIENCE_S)
 
 
@@ -493,7 +493,7 @@ def test_closing_ends_what_others_wait_for(credentials: Credentials) -> None:
         with sock, suppress(ConnectionError):
             assert sock.recv(1) == b""
         nodes[0].send(2, 1, b"")
-        with pytest.raises(OperationalError, match="this node stops"):
+        with pytest.raises(OperationalError, match="this node is shutting down"):
             nodes[0].ask(2, "anything", b"", PATIENCE_S)
 
 
@@ -511,7 +511,7 @@ def test_closing_ends_what_waits_here() -> None:
         asking.start()
         with mute.accept()[0]:  # And not a word.
             node.close()
-            assert "this node stops" in ended.get(timeout=PATIENCE_S)
+            assert "this node is shutting down" in ended.get(timeout=PATIENCE_S)
         asking.join()
 
 

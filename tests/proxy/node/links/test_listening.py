@@ -46,11 +46,11 @@ def test_whoever_takes_too_long_has_to_go(begin: bytes, monkeypatch: pytest.Monk
 @pytest.mark.parametrize(
     ("sent", "message"),
     [
-        (b"GET / HTTP/1.1\r\nHost: duck\r\n\r\n", "a frame of 542393671 bytes"),
-        (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\x00", "the other node encrypts"),
-        (frame(Kind.HELLO, bytes(5000))[:12], "a frame of 5000 bytes"),
-        (frame(Kind.PING), "PING in place of HELLO"),
-        (frame(Kind.HELLO, b"{}"), "the greeting is malformed"),
+        (b"GET / HTTP/1.1\r\nHost: duck\r\n\r\n", "frame of 542393671 bytes"),
+        (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\x00", "the other node uses TLS"),
+        (frame(Kind.HELLO, bytes(5000))[:12], "frame of 5000 bytes"),
+        (frame(Kind.PING), "PING instead of HELLO"),
+        (frame(Kind.HELLO, b"{}"), "malformed greeting"),
     ],
 )
 def test_a_stranger_is_refused_and_logged_once(

@@ -53,5 +53,5 @@ def test_it_seldom_tries_what_does_not_get_smaller() -> None:
 
 @pytest.mark.parametrize("packed", [b"", b"\1", b"\xff\xff\xff\xffabc", b"\x10\0\0\0" + NOISE[:100]])
 def test_what_nobody_packed_is_refused(packed: bytes) -> None:
-    with pytest.raises(OperationalError, match="cannot be decompressed"):
+    with pytest.raises(OperationalError, match="could not decompress"):
         unpack(packed, 1 << 18)

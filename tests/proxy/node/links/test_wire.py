@@ -52,14 +52,14 @@ def test_whatever_comes_is_a_message_or_the_end(runner: asyncio.Runner) -> None:
     for number in range(300):
         _, reason = runner.run(outcome(b"".join(make_case(proved, 3, number).pieces)))
         reasons.add(reason.partition(":")[0])
-    assert reasons == {"it has hung up", "the other side does not keep to the protocol"}
+    assert reasons == {"connection closed by peer", "protocol violation by the peer"}
 
 
 def test_a_length_that_cannot_be_ends_the_connection_at_once(runner: asyncio.Runner) -> None:
     good, bad = b"".join(message_frames(b"good", 5)), b"\xff" * 4 + frame(Kind.DATA)[4:]
     arrived, reason = runner.run(outcome(good + bad, hangs_up=False))
     assert arrived == [(5, b"good")]
-    assert "a frame of 4294967295 bytes" in reason
+    assert "frame of 4294967295 bytes" in reason
 
 
 def test_what_waits_is_bounded_but_a_single_message_always_goes(runner: asyncio.Runner) -> None:

@@ -111,7 +111,7 @@ def test_encodings_are_read_where_named_and_refused_where_not(client: Client) ->
 def test_a_header_in_another_order_is_told(client: Client) -> None:
     client.copy_in("COPY t (a, b) FROM STDIN CSV HEADER", b"b,a\n1,2\n")
     [notice] = client.state.take_notices()
-    assert "in another order (b, a) than they are filled in (a, b)" in notice.message
+    assert "order in the header (b, a) differs from the target columns (a, b)" in notice.message
     client.copy_in("COPY t (b, a) FROM STDIN CSV HEADER", b"b,a\n1,2\n")
     assert client.state.take_notices() == []
 

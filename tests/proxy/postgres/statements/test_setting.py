@@ -225,7 +225,7 @@ def test_what_resets_no_setting_of_a_session_is_the_engines(client: Client) -> N
         "RESET STATEMENTS",
     ):
         client.run(statement)
-    assert "belongs to no cluster" in client.error("RESET CLUSTER replication_mode").message
+    assert "is not part of a cluster" in client.error("RESET CLUSTER replication_mode").message
 
 
 def test_discard_all_leaves_a_session_as_new(client: Client) -> None:

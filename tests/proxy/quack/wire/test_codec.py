@@ -134,7 +134,7 @@ def test_a_text_that_is_no_unicode_is_still_sent() -> None:
         (1, HEADER.format(3) + "0100 ffffff7f ffff", "expected 268435455 bytes, but 2 are left"),
         (3, HEADER.format(7) + "0100 00" + "ff" * 9 + "02 ffff", "more than 64 bits"),
         (3, HEADER.format(7) + "0100" + "ff" * 9 + "01 00 ffff", "more than 64 bits"),
-        (3, HEADER.format(7) + "0100" + "80" * 11, "a number does not end"),
+        (3, HEADER.format(7) + "0100" + "80" * 11, "unterminated number"),
         (1, HEADER.format(11) + "ffff 00", "1 bytes follow the end of Disconnect"),
         (1, HEADER.format(9) + "0300 00 ffff", "a chunk is missing"),
         (3, HEADER.format(9) + "0200 ffffffff0f ffff", "expected 4294967295 chunks, but 0 bytes are left"),

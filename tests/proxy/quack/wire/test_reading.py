@@ -82,18 +82,18 @@ def test_forms_are_read_wherever_they_stand(kind: str, vector: str, values: list
         ("INTEGER", 2049, sequence(0, 1), "2049 rows"),
         ("INTEGER", 2, fixed("i", 1), "expected 8 bytes of INTEGER, but found 4"),
         ("INTEGER", 65, fixed("i", *range(65), valid=(1,)), "expected 16 bytes of a validity mask"),
-        ("INTEGER", 1, "640002", "a boolean is 2"),
-        ("INTEGER", 1, f"5a0001 {fixed('i', 1)}", "the form 1"),
+        ("INTEGER", 1, "640002", "invalid boolean value 2"),
+        ("INTEGER", 1, f"5a0001 {fixed('i', 1)}", "vector type 1"),
         (
             "INTEGER",
             1,
             constant(constant(fixed("i", 1))),
             "expected field 100 of a vector, but found field 90",
         ),
-        ("INTEGER", 2, dictionary([0, 1], 1, fixed("i", 1)), "beyond a dictionary of 1"),
-        ("TINYINT", 3, sequence(126, 1), "beyond the range of TINYINT"),
-        ("UBIGINT", 1, sequence(-1, 1), "beyond the range of UBIGINT"),
-        ("VARCHAR", 1, sequence(0, 1), "a sequence is of type VARCHAR"),
+        ("INTEGER", 2, dictionary([0, 1], 1, fixed("i", 1)), "out of range for a dictionary of 1"),
+        ("TINYINT", 3, sequence(126, 1), "exceeds the range of TINYINT"),
+        ("UBIGINT", 1, sequence(-1, 1), "exceeds the range of UBIGINT"),
+        ("VARCHAR", 1, sequence(0, 1), "invalid type VARCHAR for a sequence"),
         ("BOOLEAN", 1, fixed("B", 2), "BOOLEAN is out of range"),
         ("ENUM('a')", 1, fixed("B", 1), "ENUM is out of range"),
         ("TIME", 1, fixed("q", -1), "TIME is out of range"),
@@ -103,29 +103,29 @@ def test_forms_are_read_wherever_they_stand(kind: str, vector: str, values: list
         ("DECIMAL(2,1)", 1, fixed("h", -100), "too many digits"),
         ("VARCHAR", 2, strings(b"\xc3", b"\xa9"), "not valid UTF-8"),
         ("VARCHAR", 2, strings(b"a"), "expected 2 strings, but found 1"),
-        ("VARCHAR", 2, "640000 660002 ffffffff7f 61 ffff", "strings go beyond the end"),
+        ("VARCHAR", 2, "640000 660002 ffffffff7f 61 ffff", "strings extend past the end"),
         ("VARCHAR", 1, "640000 6b0002 6c000401000000 6d00026162 ffff", "do not add up to 2"),
         ("BIT", 1, strings(b"\x08\xff"), "no BIT"),
         ("BIT", 1, strings(b"\x04\x05"), "no BIT"),
         ("BIT", 1, strings(b""), "no BIT"),
         ("BIGNUM", 1, strings(b"\x80\x00\x09\x01"), "no BIGNUM"),
         ("GEOMETRY", 1, f"630000 {strings(b'')}", "not WKB"),
-        ("INTEGER[]", 1, lists(1, [(1, 1)], fixed("i", 1)), "goes beyond the 1 elements"),
-        ("INTEGER[]", 1, lists(1, [(2**64 - 1, 2)], fixed("i", 1)), "a list goes beyond"),
+        ("INTEGER[]", 1, lists(1, [(1, 1)], fixed("i", 1)), "extends past the 1 available elements"),
+        ("INTEGER[]", 1, lists(1, [(2**64 - 1, 2)], fixed("i", 1)), "list extends past"),
         (
             "INTEGER[]",
             1,
             f"640000 680000 690001 650000 640000 ffff 6a00{fixed('i')} ffff",
-            "entries of lists",
+            "list entries",
         ),
         ("INTEGER[2]", 1, f"640000 670003 6800{sequence(1, 1)} ffff", "expected 2 elements"),
         ("STRUCT(a INTEGER)", 1, members(), "expected 1 members, but found 0"),
-        ("UNION(a INTEGER)", 1, members(fixed("B", 1), fixed("i", 1)), "names none of its members"),
+        ("UNION(a INTEGER)", 1, members(fixed("B", 1), fixed("i", 1)), "does not match any member"),
         (
             "UNION(a INTEGER)",
             1,
             members(fixed("B", 0, valid=(0,)), fixed("i", 1)),
-            "names none of its members",
+            "does not match any member",
         ),
         (
             "MAP(INT, INT)",
@@ -167,7 +167,7 @@ def test_a_small_message_does_not_grow_without_bound(kind: str, vector: str) -> 
     data = chunk(kind, 2048, vector)
     tracemalloc.start()
     try:
-        with pytest.raises(OperationalError, match="more than 512 MiB") as raised:
+        with pytest.raises(OperationalError, match="exceed 512 MiB") as raised:
             read(data)
         _, peak_bytes = tracemalloc.get_traced_memory()
     finally:

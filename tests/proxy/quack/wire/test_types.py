@@ -26,7 +26,7 @@ def test_a_collation_makes_no_other_type() -> None:
 
 @pytest.mark.parametrize("name", ["AGGREGATE_STATE", "TYPE", "STRUCT(a INET)[]"])
 def test_a_type_that_is_not_known_is_refused(name: str) -> None:
-    with pytest.raises(NotSupportedError, match="cannot be sent by Quack"):
+    with pytest.raises(NotSupportedError, match=r"cannot send values of type .* over Quack"):
         logical_type(name)
 
 
@@ -34,7 +34,7 @@ def test_a_type_that_is_not_known_is_refused(name: str) -> None:
     "name", ["MAP", "MAP(INT)", "STRUCT(a LIST)", "ARRAY", "INT[0]", "DECIMAL(99)", "UNION"]
 )
 def test_a_name_that_a_client_has_made_up_is_refused(name: str) -> None:
-    with pytest.raises(ProgrammingError, match="there is no such"):
+    with pytest.raises(ProgrammingError, match=r"invalid \w+ type"):
         logical_type(name)
 
 
@@ -48,5 +48,5 @@ def test_version_1_has_no_tuples_and_no_nanoseconds_with_a_zone() -> None:
 
 
 def test_version_1_has_no_struct_without_members() -> None:
-    with pytest.raises(NotSupportedError, match="no STRUCT without members"):
+    with pytest.raises(NotSupportedError, match="does not support an empty STRUCT"):
         known_to(logical_type("STRUCT[]"), 1)

@@ -91,14 +91,14 @@ def variant(children: list[int], nodes: list[tuple[int, int]], data: bytes) -> b
     ("data", "said"),
     [
         (variant([0], [(30, 0)], b"\1\0"), "nested more than"),
-        (variant([5], [(30, 0)], b"\1\0"), "do not fit together"),
-        (variant([1], [(29, 0), (0, 0)], b"\1\0"), "parts of a VARIANT do not fit"),
+        (variant([5], [(30, 0)], b"\1\0"), "are inconsistent"),
+        (variant([1], [(29, 0), (0, 0)], b"\1\0"), "parts of a VARIANT are inconsistent"),
         (variant([], [(6, 1)], bytes(8)), "expected 8 bytes"),
         (variant([], [(16, 0)], b"\1\xff"), "not valid UTF-8"),
         (variant([], [(15, 0)], b"\1\0\x63\0"), "too many digits"),
         (
             variant([1] * 127, [(30, 0), (17, 2)], b"\x7f\0\x80\x80\x80\2" + bytes(4 << 20)),
-            "more than 512 MiB",
+            "exceed 512 MiB",
         ),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
