@@ -74,7 +74,7 @@ def test_sqlalchemy_encrypts_as_the_url_says(server: Server) -> None:
     with pytest.raises(sa.exc.OperationalError, match="does not support TLS"):
         engine.connect()
     engine = sa.create_engine(server.url, connect_args={"sslmode": "verify-full"})
-    with pytest.raises(sa.exc.InterfaceError, match="sslmode: not to be chosen here"):
+    with pytest.raises(sa.exc.InterfaceError, match="sslmode cannot be set"):
         engine.connect()
 
 

@@ -71,8 +71,8 @@ def _connect(
         return dbapi.connect(path, read_only, config, autocommit=autocommit, **options)
     if options:
         raise dbapi.InterfaceError(
-            f"{', '.join(options)}: not to be chosen here for a database on a server",
-            hint="What the connection needs stands in the URL, such as ?sslmode=verify-full.",
+            f"{', '.join(options)} cannot be set for a database on a server",
+            hint="Put connection options in the URL, such as ?sslmode=verify-full.",
         )
     from duckraft.engine.dbapi.connecting import connection_to
     from duckraft.proxy.client import connect_remote
