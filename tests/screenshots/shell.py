@@ -73,8 +73,8 @@ def _top(folder: Path) -> None:
             with Terminal(
                 "--no-rc", node.place.url, "-c", "\\top", state=folder, columns=80, lines=24
             ) as terminal:
-                terminal.wait_for("waits behind")
-                terminal.wait_for("a second on each shard")
+                terminal.wait_for("blocked by")
+                terminal.wait_for("per second by shard")
                 _keep(terminal, "top")
                 terminal.send("q")
                 terminal.end()

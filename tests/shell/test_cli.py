@@ -79,7 +79,7 @@ def test_wrong_usage_and_missing_files_exit_with_1(
 
 def test_sql_behind_the_path_is_told_where_it_belongs(capsys: Capture) -> None:
     assert cli.run(["shop", "select 1"]) == exit_codes.USAGE
-    assert "'select 1' is one too many: SQL comes behind -c" in capsys.readouterr().err
+    assert "unexpected argument 'select 1': use -c for SQL" in capsys.readouterr().err
 
 
 def test_a_missing_file_is_found_before_anything_runs(capsys: Capture) -> None:

@@ -78,7 +78,7 @@ def test_a_parquet_file_takes_one_result(
     run_command(shell, f"\\o {tmp_path / 'rows.parquet'}")
     with pytest.raises(StopScript):
         shell.run_text("SELECT INTERVAL 14 MONTH AS i, 1 AS a, 2 AS a; SELECT 2 AS a")
-    assert "has a result already" in capsys.readouterr().err
+    assert "already contains a result" in capsys.readouterr().err
     run_command(shell, "\\o")
     with duckdb.connect() as plain:
         assert plain.execute(

@@ -63,8 +63,11 @@ def test_colours_are_only_for_those_who_want_them(session: Session) -> None:
 @pytest.mark.parametrize(
     ("sql", "found"),
     [
-        ("EXPLAIN SELECT * FROM sales WHERE id = 5", ["Route: one shard", "sales: shard", "(id = 5)"]),
-        ("EXPLAIN SELECT 1", ["Local: the gateway answers alone", "SELECT 1"]),
+        (
+            "EXPLAIN SELECT * FROM sales WHERE id = 5",
+            ["Route: routed unchanged to a single shard", "sales: shard", "(id = 5)"],
+        ),
+        ("EXPLAIN SELECT 1", ["Local: runs on the gateway only", "SELECT 1"]),
         ("EXPLAIN SELECT row_number() OVER () FROM sales", ["Gather: ", "fragment_1 on shards 0, 1"]),
         ("EXPLAIN ANALYZE UPDATE sales SET amount = 1", ["UPDATE", "total: 1,000 rows in", "ms of work"]),
         ("EXPLAIN DELETE FROM sales", ["DELETE", "sales: all 2 shards"]),
@@ -112,7 +115,7 @@ def test_in_a_terminal_a_plan_is_drawn_unless_another_format_was_chosen(
         shell = Interpreter(database, settings, Output(settings), None)
         shell.run_text("EXPLAIN SELECT 1; EXPLAIN (FORMAT json) SELECT 1;")
         drawn, _, others = capsys.readouterr().out.partition("{")
-        assert drawn.startswith("Local: the gateway answers alone\n├── why: ")
+        assert drawn.startswith("Local: runs on the gateway only\n├── why: ")
         assert '"tier": "local"' in others
         settings.format = "csv"
         shell.run_text("EXPLAIN SELECT 1;")
@@ -129,8 +132,8 @@ def test_without_a_terminal_a_plan_is_rows(capsys: pytest.CaptureFixture[str]) -
         shell.run_text("EXPLAIN SELECT 1;")
         shell.close()
     first, *others = capsys.readouterr().out.splitlines()
-    assert json.loads(first) == {"plan": "Local: the gateway answers alone"}
-    assert " Local: the gateway answers alone" in others
+    assert json.loads(first) == {"plan": "Local: the statement runs on the gateway only"}
+    assert " Local: the statement runs on the gateway only" in others
 
 
 @pytest.mark.slow

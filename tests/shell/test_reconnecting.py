@@ -32,12 +32,12 @@ def told(*statements: str, transaction_state: str = "none") -> str:
     ],
 )
 def test_names_are_told(statements: list[str], gone: str) -> None:
-    assert told(*statements) == (f"Gone with the old connection: {gone}." if gone else "")
+    assert told(*statements) == (f"Lost with the previous connection: {gone}." if gone else "")
 
 
 def test_a_transaction_is_told_first() -> None:
     assert told("SET a = 1", transaction_state="failed") == (
-        "Gone with the old connection: the open transaction; the settings a."
+        "Lost with the previous connection: the open transaction; the settings a."
     )
 
 
@@ -59,7 +59,7 @@ def test_a_server_that_restarts_is_waited_for(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(reconnecting, "_PAUSE_S", 0.0)
     said: list[str] = []
     assert open_again(Restarting("08001").session, 60, said.append) == "a session"
-    assert said == ["No server answers yet. Trying again for 60 s; Ctrl-C stops that."]
+    assert said == ["No server is reachable. Retrying for 60 s; press Ctrl-C to stop."]
 
 
 def test_a_refused_log_in_is_not_repeated() -> None:

@@ -60,7 +60,7 @@ def test_it_restores_to_a_time_or_a_transaction(story: Story, tmp_path: Path, ca
         assert ids_in(tmp_path / name) == wanted
     said = capsys.readouterr().out
     assert f"as of {story.then.isoformat(' ', 'microseconds')}" in said
-    assert "The copy has no archive" in said
+    assert "Archiving is off in the copy" in said
     assert f"duckraft serve '{tmp_path}/with out'" in said
 
 
@@ -75,12 +75,12 @@ def test_the_moments_that_it_lists_can_be_restored(story: Story, tmp_path: Path,
 @pytest.mark.parametrize(
     ("options", "told"),
     [
-        (("--to", "2001-01-01"), "does not have 200"),
-        (("--to", "noon"), "is no moment"),
-        (("--before", "noon"), "no commit of"),
+        (("--to", "2001-01-01"), "does not cover 200"),
+        (("--to", "noon"), "invalid point in time"),
+        (("--before", "noon"), "no commit for"),
         (("--to", "now", "--before", "x"), "not both"),
-        (("--timeline", "x"), 'in a timeline "x"'),
-        (("--list",), "restores nothing"),
+        (("--timeline", "x"), 'in timeline "x"'),
+        (("--list",), "--list cannot be combined"),
     ],
 )
 def test_what_cannot_be_restored_is_told_and_leaves_nothing(
@@ -93,4 +93,7 @@ def test_what_cannot_be_restored_is_told_and_leaves_nothing(
 def test_nothing_is_restored_over_anything(story: Story, tmp_path: Path, capsys: Capture) -> None:
     (tmp_path / "letter").write_text("dear Ada")
     assert cli.run(["restore", story.archive, str(tmp_path)]) == exit_codes.NO_DATABASE
-    assert ("no empty directory" in capsys.readouterr().err, (tmp_path / "letter").exists()) == (True, True)
+    assert ("not an empty directory" in capsys.readouterr().err, (tmp_path / "letter").exists()) == (
+        True,
+        True,
+    )

@@ -136,9 +136,9 @@ def connect_again_and_again(server: Process) -> NoReturn:
 @pytest.mark.parametrize(
     ("options", "code", "told"),
     [
-        (["--lines", "nowhere"], exit_codes.USAGE, '"nowhere" is no address'),
-        (["--require-tls"], exit_codes.USAGE, "encryption needs"),
-        (["--lines", "0.0.0.0:0"], exit_codes.USAGE, "can be reached from other machines"),
+        (["--lines", "nowhere"], exit_codes.USAGE, 'invalid address "nowhere"'),
+        (["--require-tls"], exit_codes.USAGE, "encryption requires"),
+        (["--lines", "0.0.0.0:0"], exit_codes.USAGE, "is reachable from other machines"),
         (["/proc/nothing"], exit_codes.NO_DATABASE, "/proc/nothing"),
     ],
 )

@@ -80,8 +80,8 @@ def test_an_error_shows_its_place(running: Serving) -> None:
     ("place", "arguments", "told"),
     [
         ("duckraft://127.0.0.1:1", [], "cannot connect to duckraft://"),
-        ("duckraft://127.0.0.1:x", [], "the address of the server cannot be read"),
-        ("duckraft://127.0.0.1:1", ["--shards", "2"], "--shards is for a database of this process"),
+        ("duckraft://127.0.0.1:x", [], "invalid server URL"),
+        ("duckraft://127.0.0.1:1", ["--shards", "2"], "--shards applies only to an in-process database"),
     ],
 )
 def test_a_server_that_cannot_be_used_is_told(place: str, arguments: list[str], told: str) -> None:
@@ -100,7 +100,7 @@ def test_a_password_comes_from_the_environment_or_a_file_and_is_never_shown(
     monkeypatch.delenv("DUCKRAFT_PASSWORD", raising=False)
     done = run_process([url(running), "-c", "SELECT 1"])
     assert done.returncode == 2
-    assert "a password is needed" in done.stderr
+    assert "a password is required" in done.stderr
     (tmp_path / "passwords").touch(mode=0o600)
     (tmp_path / "passwords").write_text("127.0.0.1:*:ada:secret\n")
     assert run_process([url(running), "-c", "\\conninfo"]).stdout == f"Connected to {url(running)}.\n"
@@ -157,7 +157,7 @@ def test_the_prompt_connects_again(database: Database, running: Serving, capsys:
         shell.run_text("SELECT 1")
     told = capsys.readouterr().err
     assert "ERROR 57P01" in told
-    assert "Connected again." in told
+    assert "Reconnected." in told
     shell.run_text("SELECT 7 AS a")
     assert capsys.readouterr().out == "a\n7\n"
     shell.close()
@@ -174,7 +174,7 @@ def test_the_prompt_tries_again_with_the_next_statement(
         with pytest.raises(StopScript):
             shell.run_text("SELECT 1")
     told = capsys.readouterr().err
-    assert told.count("The next statement will try again") == 1
+    assert told.count("The shell will try to reconnect at the next statement") == 1
     assert told.count("ERROR 08001") == 1
     shell.close()
     shell.database.close()

@@ -45,7 +45,7 @@ def test_all_parts_are_on_a_usual_screen() -> None:
     assert screen[2].split() == ["n1", "primary", "up", "100", "100", "5.0", "0.0"]
     assert screen[3].split() == ["n2", "replica", "down", "-", "-", "-", "-"]
     assert "0 ████████ 20" in screen[5]
-    assert screen[7].rstrip() == "n1 s2 waits behind s1: EXCLUSIVE on key 5 of flights shard 0"
+    assert screen[7].rstrip() == "n1 s2 blocked by s1: EXCLUSIVE on key 5 of flights shard 0"
     assert screen[9].split(maxsplit=5) == [
         "3.2",
         "s",
@@ -95,4 +95,4 @@ def test_q_ends_it_and_the_prompt_goes_on(tmp_path: Path) -> None:
 def test_it_needs_a_terminal(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(StopScript):
         shell.run_text("\\top")
-    assert "\\top is for a terminal" in capsys.readouterr().err
+    assert "\\top requires a terminal" in capsys.readouterr().err

@@ -63,5 +63,5 @@ def test_some_variables_are_settings() -> None:
     ("name", "value"), [("a b", "1"), ("", "1"), ("QUIET", "perhaps"), ("AUTOCOMMIT", "off")]
 )
 def test_wrong_names_and_values_are_refused(name: str, value: str) -> None:
-    with pytest.raises(ValueError, match=r"called|on or off|BEGIN"):
+    with pytest.raises(ValueError, match=r"invalid variable name|on or off|BEGIN"):
         set_variable(Settings(), name, value)

@@ -88,7 +88,7 @@ def test_the_life_of_a_cluster(run: Run, folder: Path, capsys: Capture) -> None:
     assert "node n2 is paused" in capsys.readouterr().err
     run("resume", "n2")
     ask(addresses["n2"], "INSERT INTO t VALUES (2)")
-    assert run("start", "n1") == "n1 serves\n"
+    assert run("start", "n1") == "n1 is ready\n"
     assert ask(addresses["n1"], "SELECT count(*) FROM t") == [[2]]
 
     run("pause", "n3")
@@ -112,7 +112,7 @@ def test_a_node_that_was_removed_joins_again_with_a_new_directory(
         ask(second, "FAILOVER TO n1")
     ask(second, "CREATE TABLE t AS SELECT 1 AS a")
     ask(second, "REMOVE NODE n1")
-    assert "n1 was removed from the cluster. Remove" in run("up")
+    assert "n1 was removed from the cluster. Delete" in run("up")
     assert states(run("status")) == {"n1": "removed", "n2": "running"}
     assert cli.run(["cluster", "start", "n1"]) == exit_codes.NO_DATABASE
     assert "node n1 was removed" in capsys.readouterr().err
@@ -135,17 +135,17 @@ def test_every_command_says_the_same_way_where_the_cluster_is(command: str, caps
 @pytest.mark.parametrize("command", ["kill", "pause", "resume"])
 def test_a_node_that_does_not_run_cannot_be_signalled(command: str, folder: Path, capsys: Capture) -> None:
     assert cli.run(["cluster", command, "n1"]) == exit_codes.USAGE
-    assert 'there is no cluster in "duckraft-cluster"' in capsys.readouterr().err
+    assert 'no cluster found in "duckraft-cluster"' in capsys.readouterr().err
     folder.mkdir()
     (folder / "n1.toml").touch()
     assert cli.run(["cluster", command, "n1"]) == exit_codes.NO_DATABASE
-    assert "node n1 does not run" in capsys.readouterr().err
+    assert "node n1 is not running" in capsys.readouterr().err
 
 
 def test_up_takes_the_directory_as_an_argument_too(tmp_path: Path, capsys: Capture) -> None:
     (tmp_path / "letter.txt").write_text("Dear Ada")
     assert cli.run(["cluster", "up", str(tmp_path)]) == exit_codes.USAGE
-    assert f'"{tmp_path}" holds something else than a cluster' in capsys.readouterr().err
+    assert f'"{tmp_path}" is not empty and does not contain a cluster' in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -154,7 +154,7 @@ def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, 
     assert cli.run(["source", "-qc", "CREATE USER ada PASSWORD 'sesame' SUPERUSER"]) == exit_codes.FINE
     Path("uvloop.py").write_text("raise SystemExit('imported from the current directory')")
     said = run("up", "--nodes", "2", "--replicas", "1", "--from", "source")
-    assert "spread over g1 (n1), g2 (n2)\n" in said
+    assert "distributed across g1 (n1), g2 (n2)\n" in said
     urls = [f"duckraft://ada:sesame@{node.settings['lines'][0]}" for node in find_nodes(folder)]
     with duckraft.connect(urls[0]) as first, duckraft.connect(urls[1]) as second:
         first.execute("CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")
@@ -179,9 +179,9 @@ def test_a_cluster_begins_with_a_copy_of_a_database(run: Run, folder: Path, caps
         )
         assert (done.returncode != 0, told in done.stderr, folder.exists()) == (True, True, False)
     for _ in range(2):
-        assert run("up", "--nodes", "2", "--from", "my shop").startswith("2 nodes serve")
+        assert run("up", "--nodes", "2", "--from", "my shop").startswith("2 nodes ready")
     second = find_node(folder, "n2").settings["lines"][0]
     ask(second, "INSERT INTO t VALUES (100)")
     assert ask(second, "SELECT sum(range)::INTEGER FROM t") == [[145]]
     assert cli.run(["cluster", "up", "--from", "other"]) == exit_codes.USAGE
-    assert "keeps its database" in capsys.readouterr().err
+    assert "cannot use --from: a cluster already exists" in capsys.readouterr().err

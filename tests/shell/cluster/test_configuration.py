@@ -75,15 +75,15 @@ def test_several_addresses_to_join_may_stand_in_one_text(file: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "told", "hint"),
     [
-        ("nmae = 'n1'", 'there is no setting "nmae"', 'Did you mean "name"?'),
-        ("memory-limit = '1GB'", 'there is no setting "memory-limit"', 'Did you mean "memory_limit"?'),
-        ("[server]\nport = 1", 'there is no setting "server"', "There are: name, data, "),
-        ("threads = '2'", '"threads" must be a whole number from 1', None),
-        ("threads = true", '"threads" must be a whole number from 1', None),
-        ("threads = 0", '"threads" must be a whole number from 1: 0 is not in the range', None),
-        ("join = 'a:1'", '"join" must be a list of texts', None),
-        ("join = ['a:1', 2]", '"join" must be a list of texts', None),
-        ("join = ['a']", '"join" must be a list of texts "HOST:PORT": "a" is no address', None),
+        ("nmae = 'n1'", 'unrecognized setting "nmae"', 'Did you mean "name"?'),
+        ("memory-limit = '1GB'", 'unrecognized setting "memory-limit"', 'Did you mean "memory_limit"?'),
+        ("[server]\nport = 1", 'unrecognized setting "server"', "Available settings: name, data, "),
+        ("threads = '2'", '"threads" must be a positive integer', None),
+        ("threads = true", '"threads" must be a positive integer', None),
+        ("threads = 0", '"threads" must be a positive integer: 0 is not in the range', None),
+        ("join = 'a:1'", '"join" must be a list of "HOST:PORT" strings', None),
+        ("join = ['a:1', 2]", '"join" must be a list of "HOST:PORT" strings', None),
+        ("join = ['a']", '"join" must be a list of "HOST:PORT" strings: invalid address "a"', None),
         ("require_tls = 1", '"require_tls" must be true or false', None),
         ("name = ", "Invalid value", "See https://toml.io"),
     ],
@@ -106,7 +106,7 @@ def test_a_file_that_cannot_be_read_is_told(tmp_path: Path) -> None:
 
 
 def test_a_needed_setting_that_is_missing_is_told() -> None:
-    with pytest.raises(Error, match="--data is needed") as caught:
+    with pytest.raises(Error, match="--data is required") as caught:
         node_options({"name": "n1"}, None)
     assert 'data = "…"' in (caught.value.hint or "")
 

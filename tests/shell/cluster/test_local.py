@@ -59,28 +59,28 @@ def test_pages_are_at_the_ports_behind_the_one_that_is_given(tmp_path: Path) -> 
     nodes = make_nodes(tmp_path, 2, "127.0.0.1:8080")
     assert [node.settings["http"] for node in nodes] == ["127.0.0.1:8080", "127.0.0.1:8081"]
     assert make_nodes(tmp_path, 3)[2].settings["http"].startswith("127.0.0.1:")
-    with pytest.raises(ProgrammingError, match="keep their settings"):
+    with pytest.raises(ProgrammingError, match="cannot change the settings of existing nodes"):
         make_nodes(tmp_path, None, "127.0.0.1:9090")
-    with pytest.raises(ProgrammingError, match="keep their settings"):
+    with pytest.raises(ProgrammingError, match="cannot change the settings of existing nodes"):
         make_nodes(tmp_path, 3, allow_files=True)
 
 
 def test_a_directory_with_something_else_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "letter").write_text("dear Ada")
-    with pytest.raises(ProgrammingError, match="holds something else"):
+    with pytest.raises(ProgrammingError, match="does not contain a cluster"):
         make_nodes(tmp_path, None)
-    with pytest.raises(ProgrammingError, match="there is no cluster"):
+    with pytest.raises(ProgrammingError, match="no cluster found"):
         find_nodes(tmp_path)
-    with pytest.raises(ProgrammingError, match="holds something else"):
+    with pytest.raises(ProgrammingError, match="does not contain a cluster"):
         make_nodes(tmp_path / "letter", None)
     assert [path.name for path in tmp_path.iterdir()] == ["letter"]
 
 
 def test_a_node_that_is_not_there_is_told_with_those_that_are(tmp_path: Path) -> None:
     make_nodes(tmp_path, 2)
-    with pytest.raises(ProgrammingError, match='no node "n3"') as caught:
+    with pytest.raises(ProgrammingError, match='node "n3" does not exist') as caught:
         find_node(tmp_path, "n3")
-    assert caught.value.hint == "There are: n1, n2."
+    assert caught.value.hint == "Available nodes: n1, n2."
 
 
 def test_a_node_that_stops_before_it_serves_is_told_with_the_end_of_its_log(tmp_path: Path) -> None:

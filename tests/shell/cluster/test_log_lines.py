@@ -76,5 +76,5 @@ def test_warnings_and_threads_that_fail_are_told_in_lines_too(
     first, second = capfd.readouterr().err.splitlines()
     assert " WARNING py.warnings: " in first
     assert r"old\nways" in first
-    assert r" ERROR duckraft.threads: the thread worker has failed\nTraceback " in second
+    assert r" ERROR duckraft.threads: thread worker failed\nTraceback " in second
     assert second.endswith(r"ValueError: two\nlines")

@@ -51,11 +51,11 @@ def server(answer: bytes | None) -> Iterator[str]:
 
 @pytest.mark.parametrize("answer", [None, b"", b"not json\n", b'{"duckraft":"1"}\n'])
 def test_whoever_does_not_answer_is_not_waited_for(answer: bytes | None) -> None:
-    with server(answer) as address, pytest.raises(OperationalError, match="no answer from") as caught:
+    with server(answer) as address, pytest.raises(OperationalError, match="no response from") as caught:
         ask(address, "SELECT 1", 0.05)
     assert caught.value.sqlstate == "08001"
 
 
 def test_where_nobody_listens_there_is_no_answer() -> None:
-    with pytest.raises(OperationalError, match="no answer from"):
+    with pytest.raises(OperationalError, match="no response from"):
         ask("127.0.0.1:1", "SELECT 1", 1)

@@ -13,20 +13,20 @@ def test_every_setting_has_an_option_whose_help_tells_its_default() -> None:
     assert helped.keys() == SETTINGS.keys()
     assert helped["listen"].endswith("[default: 127.0.0.1:5434]")
     assert helped["drain_timeout"].endswith("[default: 30]")
-    assert helped["data"].endswith("[needed]")
+    assert helped["data"].endswith("[required]")
     assert not any("None" in text for text in helped.values())
 
 
 @pytest.mark.parametrize(
     ("name", "value", "refused"),
     [
-        ("name", "n 1", "is no name"),
-        ("name", "../n1", "is no name"),
-        ("listen", "nowhere", "is no address"),
-        ("listen", "unix:socket", "is no HOST:PORT"),
-        ("join", "127.0.0.1:1,nowhere", '"nowhere" is no address'),
-        ("etcd", "http://a:1,a:2", '"a:2" is no end point of etcd'),
-        ("lines", "127.0.0.1:70000", "is no address"),
+        ("name", "n 1", "invalid name"),
+        ("name", "../n1", "invalid name"),
+        ("listen", "nowhere", 'invalid address "nowhere"'),
+        ("listen", "unix:socket", "expected HOST:PORT"),
+        ("join", "127.0.0.1:1,nowhere", 'invalid address "nowhere"'),
+        ("etcd", "http://a:1,a:2", 'invalid etcd endpoint "a:2"'),
+        ("lines", "127.0.0.1:70000", "invalid address"),
         ("threads", "0", "not in the range"),
         ("drain_timeout", "-1", "not in the range"),
     ],

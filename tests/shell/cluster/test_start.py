@@ -70,14 +70,14 @@ def test_it_can_be_started_by_a_file_alone(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("options", "code", "told"),
     [
-        (["--data", "x"], exit_codes.USAGE, "--name is needed"),
+        (["--data", "x"], exit_codes.USAGE, "--name is required"),
         (["--config", "nothing.toml"], exit_codes.USAGE, "nothing.toml: No such file"),
-        (["--listen", "nowhere"], exit_codes.USAGE, '"nowhere" is no address'),
+        (["--listen", "nowhere"], exit_codes.USAGE, 'invalid address "nowhere"'),
         (["--name", "n1", "--data", "/proc/x"], exit_codes.NO_DATABASE, "/proc/x"),
         (
             ["--name", "n1", "--data", "{folder}/n1", "--join", "127.0.0.1:1"],
             exit_codes.NO_DATABASE,
-            "there is no secret of the cluster",
+            '/secret" does not exist',
         ),
     ],
 )

@@ -57,7 +57,7 @@ def test_a_condition_may_stand_in_a_statement(shell: Interpreter, capsys: Captur
 @pytest.mark.parametrize(
     ("script", "message"),
     [
-        ("\\if maybe\n\\endif", '"maybe" is neither true nor false'),
+        ("\\if maybe\n\\endif", 'invalid condition "maybe": expected true or false'),
         ("\\endif", "\\endif without \\if"),
         ("\\else", "\\else without \\if"),
         ("\\if 1\n\\else\n\\else\n\\endif", "\\else after \\else"),

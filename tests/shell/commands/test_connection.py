@@ -32,7 +32,7 @@ def test_conninfo_tells_what_the_session_may_do(shell: Interpreter, capsys: Capt
     shell.settings.read_only = True
     shell.run_text("begin;\n\\conninfo")
     assert capsys.readouterr().out == (
-        "Connected to an in-memory database, in this process. Its transaction is open. It refuses changes.\n"
+        "Connected to an in-memory database, in this process. The transaction is open. The session is read-only.\n"
     )
 
 
@@ -85,7 +85,7 @@ def test_a_password_is_asked_for_twice_before_it_is_changed(
     monkeypatch.setattr("getpass.getpass", lambda _: next(typed))
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     shell.run_text("CREATE USER ada")
-    with pytest.raises(CommandError, match="not the same password twice"):
+    with pytest.raises(CommandError, match="passwords did not match"):
         run_command(shell, "\\password ada")
     assert shell.query("SELECT has_password FROM duckraft.users WHERE user_name = 'ada'") == [(False,)]
     shell.place = "duckraft://ada@127.0.0.1"

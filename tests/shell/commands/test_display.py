@@ -53,11 +53,11 @@ def test_headers_and_null_can_be_set(shell: Interpreter, capsys: pytest.CaptureF
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("\\timing maybe", "maybe is neither on nor off"),
-        (".mode xml", "unknown format xml: known are table, box, vertical"),
-        (".separator ;", "in quotes"),  # A semicolon at the end of a command is not part of it.
-        ("\\pset separator 7", "one character that no number has"),
-        ("\\pset colour red", "unknown option colour: known are format, null"),
+        ("\\timing maybe", "invalid value maybe: expected on or off"),
+        (".mode xml", "unknown format xml: available formats are table, box, vertical"),
+        (".separator ;", "quoted character"),  # A semicolon at the end of a command is not part of it.
+        ("\\pset separator 7", "single quoted character that cannot occur in a number"),
+        ("\\pset colour red", "unknown option colour: available options are format, null"),
     ],
 )
 def test_wrong_values_are_told(shell: Interpreter, line: str, message: str) -> None:
@@ -74,7 +74,7 @@ def test_the_options_and_their_values_are_listed(
     lines = capsys.readouterr().out.splitlines()
     assert [
         next(line for line in lines if line.startswith(name)) for name in ("max_rows", "header", "null")
-    ] == ["max_rows   7", "header     off", "null       (what the format prints)"]
+    ] == ["max_rows   7", "header     off", "null       (the format's default)"]
 
 
 def test_insert_statements_are_for_the_table_that_was_named(

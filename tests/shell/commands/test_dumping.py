@@ -99,7 +99,7 @@ def test_line_ends_in_values_outlive_a_file(
 
 def test_a_dump_refuses_what_it_cannot_tell(shell: Interpreter) -> None:
     shell.run_text("CREATE TABLE t AS SELECT [1]::VARIANT AS v")
-    with pytest.raises(NotSupportedError, match="inside of a VARIANT"):
+    with pytest.raises(NotSupportedError, match="inside a VARIANT"):
         run_command(shell, ".dump")
 
 
@@ -114,7 +114,7 @@ def test_a_pattern_narrows_a_dump(shell: Interpreter, capsys: Capture) -> None:
     assert shell.settings.effective_format == "table"
     run_command(shell, ".schema ducks")
     assert capsys.readouterr().out == "CREATE TABLE ducks(id INTEGER) REFERENCE;\n"
-    with pytest.raises(CommandError, match="there is nothing called swans"):
+    with pytest.raises(CommandError, match="no object matches swans"):
         run_command(shell, ".schema swans")
 
 
@@ -133,7 +133,7 @@ def test_a_dump_is_one_result_for_a_file(shell: Interpreter, capsys: Capture, tm
 def test_a_view_of_what_is_gone_stays_as_a_comment(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("CREATE TABLE t (a INT) REFERENCE; CREATE VIEW v AS FROM t; DROP TABLE t")
     run_command(shell, ".dump")
-    assert capsys.readouterr().out.startswith("/* names what is not there: CREATE VIEW v ")
+    assert capsys.readouterr().out.startswith("/* references a missing object: CREATE VIEW v ")
 
 
 @pytest.mark.slow

@@ -37,7 +37,7 @@ def test_a_file_is_edited(prompt: Interpreter, tmp_path: Path) -> None:
 def test_an_editor_that_fails_changes_nothing(prompt: Interpreter, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("EDITOR", "false")
     prompt.run_text("select 1;")
-    with pytest.raises(CommandError, match="exit code 1"):
+    with pytest.raises(CommandError, match="exited with code 1"):
         run_command(prompt, "\\e")
     assert prompt.next_input == ""
 
@@ -47,7 +47,7 @@ def test_no_editor_without_a_prompt_or_if_programs_are_off(prompt: Interpreter) 
     with pytest.raises(CommandError, match="--safe"):
         run_command(prompt, "\\e")
     prompt.output.interactive = False
-    with pytest.raises(CommandError, match="there is none"):
+    with pytest.raises(CommandError, match="only in an interactive shell"):
         run_command(prompt, "\\e")
 
 

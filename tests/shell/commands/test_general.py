@@ -41,7 +41,7 @@ def test_what_was_typed_can_be_seen_again(
 
 def test_the_error_before_is_told_in_full(shell: Interpreter, capsys: Capture) -> None:
     run_command(shell, "\\errverbose")
-    assert capsys.readouterr().out == "There was no error.\n"
+    assert capsys.readouterr().out == "There is no previous error.\n"
     with pytest.raises(StopScript):
         shell.run_text("select\n  wrong", "a.sql")
     run_command(shell, "\\errverbose")

@@ -52,5 +52,5 @@ def test_statements_have_help(shell: Interpreter, capsys: Capture) -> None:
 
 @pytest.mark.parametrize("line", ["\\? nonsense", "\\h nonsense", "\\h selec"])
 def test_help_on_nothing_says_where_to_look(shell: Interpreter, line: str) -> None:
-    with pytest.raises(CommandError, match="lists all"):
+    with pytest.raises(CommandError, match=r"lists (all commands|the available topics)"):
         run_command(shell, line)

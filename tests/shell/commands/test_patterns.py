@@ -22,5 +22,5 @@ def test_a_pattern_is_a_condition(pattern: str, condition: str) -> None:
 
 
 def test_too_many_parts_are_refused() -> None:
-    with pytest.raises(CommandError, match="more parts"):
+    with pytest.raises(CommandError, match="too many dotted names"):
         matching("a.b.c", "s", "t")

@@ -18,11 +18,11 @@ def test_the_query_before_it_is_drawn(shell: Interpreter, capsys: Capture) -> No
 @pytest.mark.parametrize(
     ("script", "told"),
     [
-        ("select 'a' \\plot", "no numbers"),
+        ("select 'a' \\plot", "no numeric values"),
         ("select 1 where false \\plot", "no rows"),
-        ("select range from range(100001) \\plot", "100,000 rows at most"),
-        ("create table t (a int);\n\\plot", "not run a change again"),
-        ("\\plot", "no statement before"),
+        ("select range from range(100001) \\plot", "limited to 100,000 rows"),
+        ("create table t (a int);\n\\plot", "not repeat a write"),
+        ("\\plot", "query buffer is empty"),
     ],
 )
 def test_what_cannot_be_drawn_is_told(shell: Interpreter, capsys: Capture, script: str, told: str) -> None:

@@ -21,4 +21,4 @@ def test_a_program_that_fails_is_an_error(
 ) -> None:
     with pytest.raises(StopScript):
         shell.run_text(line)
-    assert "ended with the exit code 3" in capsys.readouterr().err
+    assert "exited with code 3" in capsys.readouterr().err

@@ -53,11 +53,11 @@ def test_a_command_is_found_by_each_of_its_names(name: str) -> None:
     [
         ("\\tming", "unknown command \\tming: did you mean \\timing?"),
         ("\\encoding", "unknown command \\encoding: \\? lists all commands"),
-        (".width 20", "unknown command .width: a table takes the width of the terminal"),
+        (".width 20", "unknown command .width: tables are fitted to the terminal width"),
         (".zzzzzzz", "unknown command .zzzzzzz: \\? lists all commands"),
         ("\\i", "usage: \\i FILE"),
         ("\\timing on off", "usage: \\timing [on|off]"),
-        ("\\i 'a", "\\i: the quote ' is not closed"),
+        ("\\i 'a", "\\i: unterminated quote '"),
     ],
 )
 def test_wrong_use_is_told(shell: Interpreter, line: str, message: str) -> None:

@@ -66,5 +66,5 @@ def test_a_statement_that_is_dropped_does_not_run(shell: Interpreter, capsys: Ca
 def test_wrong_numbers_are_told(shell: Interpreter, capsys: Capture, words: str) -> None:
     with pytest.raises(StopScript):
         shell.run_text(f"select 1 \\watch {words}")
-    assert "takes seconds and a count" in capsys.readouterr().err
+    assert "expects an interval in seconds and a count" in capsys.readouterr().err
     assert shell.exit_code == exit_codes.USAGE

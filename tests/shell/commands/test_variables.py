@@ -40,13 +40,19 @@ def test_the_statement_before_may_have_its_semicolon(shell: Interpreter, capsys:
 @pytest.mark.parametrize(
     ("script", "message"),
     [
-        ("select 1 as a where false \\gset", "a.sql:1:27: ERROR: \\gset needs one row, and there is none"),
-        ("from range(10) \\gset", "a.sql:1:16: ERROR: \\gset needs one row, and there are more"),
-        ("\n\\gset", "a.sql:2:1: ERROR: there is no statement before this command"),
+        (
+            "select 1 as a where false \\gset",
+            "a.sql:1:27: ERROR: \\gset requires exactly one row, but the query returned none",
+        ),
+        (
+            "from range(10) \\gset",
+            "a.sql:1:16: ERROR: \\gset requires exactly one row, but the query returned more",
+        ),
+        ("\n\\gset", "a.sql:2:1: ERROR: query buffer is empty"),
         ("select\n  wrong \\gset", "a.sql:2:3: 42703: "),
-        ('select 1 as "a b" \\gset', 'a variable cannot be called "a b"'),
-        ("\\set QUIET perhaps", "QUIET is on or off, not perhaps"),
-        ("\\unset QUIET", "QUIET is a setting of the shell"),
+        ('select 1 as "a b" \\gset', 'invalid variable name "a b"'),
+        ("\\set QUIET perhaps", "QUIET must be on or off, not perhaps"),
+        ("\\unset QUIET", "QUIET is a shell setting"),
     ],
 )
 def test_wrong_use_is_told(shell: Interpreter, capsys: Capture, script: str, message: str) -> None:

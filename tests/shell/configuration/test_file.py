@@ -36,11 +36,11 @@ def test_all_that_may_be_set_are_options(file: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "told"),
     [
-        ("[shell]\nformt = 'csv'\n", "shell.formt is no setting"),
-        ("[shell]\ntiming = 'yes'\n", "shell.timing is true or false"),
-        ("[shell]\nnull = 1\n", "shell.null is a text in quotes"),
-        ("[shel]\n", "there is no section shel"),
-        ("shell = 1\n", "shell is a section"),
+        ("[shell]\nformt = 'csv'\n", "unrecognized setting shell.formt"),
+        ("[shell]\ntiming = 'yes'\n", "shell.timing must be true or false"),
+        ("[shell]\nnull = 1\n", "shell.null must be a quoted string"),
+        ("[shel]\n", "unrecognized section shel"),
+        ("shell = 1\n", "shell must be a section"),
         ("[shell\n", "Expected"),
     ],
 )
@@ -55,15 +55,15 @@ def test_what_means_nothing_is_told(file: Path, text: str, told: str) -> None:
 def test_a_service_is_a_url_with_a_name(file: Path) -> None:
     file.write_text('[services]\nshop = "duckraft://ada@h"\n')
     assert service_url("shop") == "duckraft://ada@h"
-    with pytest.raises(ProgrammingError, match="there is no service other") as caught:
+    with pytest.raises(ProgrammingError, match="service other is not defined") as caught:
         service_url("other")
-    assert caught.value.hint == "Under [services] there is shop."
+    assert caught.value.hint == "Defined under [services]: shop."
 
 
 def test_a_file_with_a_password_must_be_private(file: Path) -> None:
     file.write_text('[services]\nshop = "duckraft://ada:secret@h"\n')
     file.chmod(0o644)
-    with pytest.raises(OperationalError, match="may be read by others"):
+    with pytest.raises(OperationalError, match="is accessible to other users"):
         service_url("shop")
     file.chmod(0o600)
     assert service_url("shop") == "duckraft://ada:secret@h"

@@ -135,7 +135,7 @@ def test_another_server_takes_over_and_what_was_lost_is_told(tmp_path: Path) -> 
             terminal.wait_for_end(f"ada@127.0.0.1:{first.port} (weak)*>")
         with terminal:
             terminal.send(f"delete from t;{ENTER}")
-            terminal.wait_for("Your statement was meant for that transaction, and has not run.")
+            terminal.wait_for("The statement was not run because it was part of that transaction.")
             terminal.wait_for_end(f"ada@127.0.0.1:{second.port}> delete from t;")
             assert "the open transaction; the settings consistency; the temporary tables t." in terminal.text
             terminal.send(f"{CTRL_C}select 7;{ENTER}")

@@ -86,7 +86,7 @@ def test_a_history_that_cannot_be_kept_is_told_and_no_obstacle(
     (tmp_path / "duckraft").write_text("in the way")
     type_and_leave(keys, shell, f"select 7;{ENTER}")
     out, err = capsys.readouterr()
-    assert "History is not kept" in err
+    assert "Could not save the history" in err
     assert "\n7\n" in out
 
 
@@ -102,7 +102,7 @@ def test_a_cancelled_statement_comes_back_to_the_prompt(
 
 
 def test_the_greeting_tells_where_the_data_goes(shell: Interpreter) -> None:
-    assert "in memory" in loop.greeting(shell)
+    assert "in-memory database" in loop.greeting(shell)
     shell.place = Path("flights")
     assert ", flights, which has no tables yet." in loop.greeting(shell)
     shell.session.execute("CREATE TABLE flights (year INT)")

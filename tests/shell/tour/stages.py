@@ -19,7 +19,7 @@ class OneDatabase:
 
     def command(self, words: Sequence[str]) -> str:
         self.commands.append(words)
-        return "3 nodes serve\n"
+        return "3 nodes ready\n"
 
     def session(self, who: str = "") -> Session:
         return self._sessions.setdefault(who, self._database.session())

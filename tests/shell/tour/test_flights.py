@@ -47,5 +47,5 @@ def test_a_missing_file_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 def test_a_damaged_archive_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plain = {f"{table}.csv": b"" for table in TABLES if table != "flights"}
     installed(tmp_path, monkeypatch, {**plain, "flights.csv.zip": b"no archive"})
-    with pytest.raises(FlightsMissingError, match=r"flights\.csv\.zip is damaged"):
+    with pytest.raises(FlightsMissingError, match=r"flights\.csv\.zip is corrupt"):
         find_flights(tmp_path)

@@ -41,7 +41,7 @@ def test_plans_first_rows_and_times_are_shown(stage: Any, capsys: pytest.Capture
 
 def test_commands_are_shown_with_what_they_say(stage: Any, capsys: pytest.CaptureFixture[str]) -> None:
     show(stage, ClusterCommand("It begins.", ("up", "--allow-files")))
-    assert "  $ duckraft cluster up --allow-files\n  3 nodes serve\n" in capsys.readouterr().out
+    assert "  $ duckraft cluster up --allow-files\n  3 nodes ready\n" in capsys.readouterr().out
     assert stage.commands == [("up", "--allow-files")]
 
 
@@ -65,7 +65,7 @@ def test_a_statement_that_waits_is_told_of_when_its_session_goes_on(
     lines = [line.strip() for line in capsys.readouterr().out.splitlines()]
     assert "(ERROR 40P01: deadlock detected)" in lines
     told = next(at for at, line in enumerate(lines) if line.startswith("(Ada: DELETE 1"))
-    assert lines.index("(waits)") < lines.index("Alan: ROLLBACK;") < told < lines.index("Ada: COMMIT;")
+    assert lines.index("(waiting)") < lines.index("Alan: ROLLBACK;") < told < lines.index("Ada: COMMIT;")
     assert lines[lines.index("left_over") + 2] == "0"
 
 

@@ -37,7 +37,7 @@ def test_on_a_real_cluster_it_is_plain_text_and_leaves_nothing_behind(
     done = run_process(["tour", "--chapter", "1"], cwd=tmp_path)
     assert (done.returncode, done.stderr) == (0, "")
     assert "\x1b" not in done.stdout
-    assert "3 nodes serve" in done.stdout
+    assert "3 nodes ready" in done.stdout
     assert "n3   | " in done.stdout
     assert list(tmp_path.iterdir()) == []
 
