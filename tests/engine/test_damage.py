@@ -197,7 +197,7 @@ def test_a_file_that_is_newer_than_its_log_is_refused(path: Path) -> None:
     put_back(copy, path, "logs/0000")
     error = refusal(path)
     assert isinstance(error, CatalogFileError)
-    assert "newer than its log" in error.message
+    assert "newer than its WAL" in error.message
     assert "duckraft_s0" in error.message
 
 
@@ -217,7 +217,7 @@ def test_a_file_for_which_the_log_has_not_everything_is_refused(path: Path) -> N
     put_back(copy, path, "shards/0000.duckdb")
     error = refusal(path)
     assert isinstance(error, CatalogFileError)
-    assert "older than its log" in error.message
+    assert "older than its WAL" in error.message
 
 
 @pytest.mark.parametrize("name", ["shards/0000.duckdb", "logs/0000"])
@@ -252,7 +252,7 @@ def test_a_catalog_that_does_not_know_a_shard_with_rows_is_refused(tmp_path: Pat
     put_back(copy, path, "catalog.json")
     error = refusal(path)
     assert isinstance(error, CatalogFileError)
-    assert "older than the log" in error.message
+    assert "older than the WAL" in error.message
 
 
 @pytest.mark.quick

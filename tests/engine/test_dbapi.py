@@ -83,7 +83,7 @@ def test_executemany_leaves_nothing_of_what_gives_rows(
     connection: dbapi.Connection, sets: list[tuple[int, str]]
 ) -> None:
     cursor = connection.cursor()
-    with pytest.raises(dbapi.ProgrammingError, match="give no rows"):
+    with pytest.raises(dbapi.ProgrammingError, match="statements that return rows"):
         cursor.executemany("INSERT INTO t VALUES (?, ?) returning *", sets)
     assert cursor.execute("SELECT count(*) FROM t WHERE k >= 10").fetchall() == [(0,)]
 
@@ -123,28 +123,28 @@ def test_so_many_rows_are_fetched_as_are_asked_for(connection: dbapi.Connection)
     assert len(cursor.fetchmany(9000)) == 9000
     assert len(cursor.fetchmany(9000)) == 999
     for wrong in (-1, "2", 1.5):
-        with pytest.raises(dbapi.ProgrammingError, match="is no number of rows"):
+        with pytest.raises(dbapi.ProgrammingError, match="invalid number of rows"):
             cursor.fetchmany(wrong)  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("parameters", ["ab", b"cd", 7, {7}, iter([7]), object()])
 def test_what_is_no_parameters_is_refused(connection: dbapi.Connection, parameters: Any) -> None:
     cursor = connection.cursor()
-    with pytest.raises(dbapi.ProgrammingError, match="parameters are a sequence") as refused:
+    with pytest.raises(dbapi.ProgrammingError, match="parameters must be a sequence") as refused:
         cursor.execute("SELECT ?, ?", parameters)
     assert refused.value.sqlstate == "22023"
-    with pytest.raises(dbapi.ProgrammingError, match="parameters are a sequence"):
+    with pytest.raises(dbapi.ProgrammingError, match="parameters must be a sequence"):
         cursor.executemany("INSERT INTO t VALUES (?, ?)", [parameters])
-    with pytest.raises(dbapi.ProgrammingError, match="parameters are a sequence"):
+    with pytest.raises(dbapi.ProgrammingError, match="parameters must be a sequence"):
         cursor.executemany("INSERT INTO t VALUES (?, ?)", None)  # type: ignore[arg-type]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sql", [None, b"SELECT 1", 7])
 def test_what_is_no_statement_is_refused_and_harms_nothing(connection: dbapi.Connection, sql: Any) -> None:
-    with pytest.raises(dbapi.ProgrammingError, match="a statement is a str"):
+    with pytest.raises(dbapi.ProgrammingError, match="statement must be a str"):
         connection.execute(sql)
-    with pytest.raises(dbapi.ProgrammingError, match="a statement is a str"):
+    with pytest.raises(dbapi.ProgrammingError, match="statement must be a str"):
         connection.executemany(sql, [])
     assert connection.execute("SELECT 1").fetchall() == [(1,)]
 

@@ -61,7 +61,7 @@ def test_nobody_knows_what_became_of_the_commit_and_the_shard_takes_no_more(
             for sql in ("UPDATE t SET v = 2 WHERE k = 1", "DELETE FROM t WHERE k < 100"):
                 error = error_of(lambda who=who, sql=sql: who.execute(sql))  # type: ignore[misc]
                 assert (error.sqlstate, error.outcome_known) == ("58030", True)
-                assert "open the database again" in (error.hint or "")
+                assert "reopen the database" in (error.hint or "")
         assert disk.calls == calls, "an fsync that failed was tried again"
         other.execute("UPDATE t SET v = 5 WHERE k = 101")
         assert error_of(lambda: session.execute("CHECKPOINT")).sqlstate == "58030"

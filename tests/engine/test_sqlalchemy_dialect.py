@@ -333,7 +333,7 @@ def test_a_host_makes_it_a_server() -> None:
 
 @pytest.mark.parametrize("url", ["duckraft:///data?sslmode=require", "duckraft://ada:secret@/data"])
 def test_what_an_embedded_database_has_no_use_for_is_refused(url: str) -> None:
-    with pytest.raises(ProgrammingError, match="has no such option") as caught:
+    with pytest.raises(ProgrammingError, match="is not supported for an embedded database") as caught:
         sa.create_engine(url)
     assert caught.value.sqlstate == "22023"
 

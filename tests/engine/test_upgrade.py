@@ -166,7 +166,7 @@ def test_logs_that_have_entries_are_not_given_up_for_an_old_catalog(path: Path) 
     rewrite_catalog(path, 2)
     error = refusal(path)
     assert isinstance(error, CatalogFileError)
-    assert "older than the log" in error.message
+    assert "older than the WAL" in error.message
 
 
 @pytest.mark.quick
@@ -176,7 +176,7 @@ def test_a_file_that_followed_a_log_is_not_taken_for_an_old_one(path: Path) -> N
     rewrite_catalog(path, 2)
     shutil.rmtree(path / "logs")
     error = refusal_of_file(path)
-    assert "a time without logs" in error
+    assert "predates the WAL" in error
     assert "0000.duckdb" in error
 
 

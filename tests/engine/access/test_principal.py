@@ -73,7 +73,7 @@ def test_alerts_are_not_the_new_ones(database: Database, as_user: As) -> None:
     admin.execute("CREATE USER rob SUPERUSER")
     (rule,) = database.catalog.alerts.defined
     looking = Conditions(lambda owner: database.session(Client(owner, "alerts")))
-    assert "cannot log in" in looking.look(rule).error
+    assert "no longer permitted to log in" in looking.look(rule).error
 
 
 @pytest.mark.slow
@@ -83,6 +83,6 @@ def test_a_condition_is_looked_at_as_its_present_owner(database: Database) -> No
     assert looking.look(rule).is_true
     for statement in ("DROP USER bob", "CREATE USER bob", "GRANT SELECT ON orders TO bob"):
         admin.execute(statement)
-    assert "cannot log in" in looking.look(rule).error
+    assert "no longer permitted to log in" in looking.look(rule).error
     assert looking.look(rule).is_true
     looking.close()

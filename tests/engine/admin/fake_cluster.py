@@ -151,7 +151,7 @@ class FakeCluster:
 
     def _known(self, node: str) -> NodeState:
         if node not in self.members:
-            raise ProgrammingError(f'there is no node "{node}"', sqlstate="42704")
+            raise ProgrammingError(f'node "{node}" does not exist', sqlstate="42704")
         return self.members[node]
 
 

@@ -48,7 +48,7 @@ def groups(database: Database, cluster: FakeCluster) -> FakeGroups:
 def test_draining_waits_until_another_node_leads_the_groups(
     database: Database, groups: FakeGroups, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    with pytest.raises(OperationalError, match="still the primary of the group west"):
+    with pytest.raises(OperationalError, match="still the primary of group west"):
         database.failover.drain("n3", timeout_s=0)
     monkeypatch.setattr(module.interruption, "check", lambda: groups.absent.add("n3"))
     database.failover.drain("n3")
@@ -71,7 +71,7 @@ def test_a_removed_node_leaves_its_groups_but_not_as_their_last(
     assert groups.released == [("east", ("n2",)), ("west", ("n2",))]
     groups.absent.add("n2")
     database.failover.drain("n3")
-    with pytest.raises(OperationalError, match="alone keeps the group west"):
+    with pytest.raises(OperationalError, match="has the only replica of group west"):
         database.failover.remove("n3")
 
 
@@ -80,7 +80,7 @@ def test_a_node_that_is_up_stays_while_a_group_of_its_has_no_primary(
 ) -> None:
     groups.lost.add("west")
     database.failover.drain("n2")
-    with pytest.raises(OperationalError, match="west, which has no primary"):
+    with pytest.raises(OperationalError, match="primary for group west, which has none"):
         database.failover.remove("n2")
     assert groups.released == []
 

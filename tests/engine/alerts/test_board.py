@@ -46,7 +46,7 @@ def test_what_only_a_node_knew_that_was_cut_off_is_over_when_it_comes_back() -> 
     assert (over.name, over.event, over.message) == (
         "Lag",
         "resolved",
-        "another node looks at it now: lag > 5: 7",
+        "another node now evaluates it: lag > 5: 7",
     )
     assert handed(others, cut_off, 4) == []
 

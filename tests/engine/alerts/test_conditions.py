@@ -43,8 +43,8 @@ def test_a_look_tells_whether_it_is_true_and_what_it_compares(
 @pytest.mark.parametrize(
     ("condition", "error"),
     [
-        ("1 / 0 > 5", "divides by zero"),
-        ("0 / 0 > 5", "divides by zero"),
+        ("1 / 0 > 5", "division by zero"),
+        ("0 / 0 > 5", "division by zero"),
         ("(SELECT gone FROM duckraft.nodes) > 5", "gone"),
         ("CAST('x' AS INTEGER) > 5", "Could not convert"),
     ],

@@ -36,7 +36,7 @@ def test_a_callback_that_fails_hears_of_the_next_event(caplog: pytest.LogCapture
     told.tell(event(2))
     told.close()
     assert [heard.get(timeout=SOON_S).name for _ in range(2)] == ["a1", "a2"]
-    assert "a callback for alert a1 has failed" in caplog.text
+    assert "callback for alert a1 failed" in caplog.text
 
 
 def test_a_callback_that_hangs_holds_up_nobody(
@@ -59,7 +59,7 @@ def test_a_callback_that_hangs_holds_up_nobody(
         assert is_called.wait(SOON_S)
     told.close()
     hangs.set()
-    assert "a callback is busy, and does not hear of alert a3" in caplog.text
+    assert "callback is busy and was not notified of alert a3" in caplog.text
 
 
 def test_a_callback_that_left_hears_nothing() -> None:

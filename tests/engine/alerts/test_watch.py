@@ -58,7 +58,7 @@ def test_a_disk_that_fills_is_told_of_until_there_is_room(
         database.monitoring.on_alert(told.put)
         fired = told.get(timeout=SOON_S)
         assert (fired.name, fired.event) == ("disk_full", "fired")
-        assert fired.message.startswith("there is hardly any room on the disk: local (the disk is")
+        assert fired.message.startswith("disk space is low: local (the disk is")
         monkeypatch.setattr(machine, "_DISK_LOW", -1.0)
         monkeypatch.setattr(machine, "_DISK_FULL", -1.0)
         assert told.get(timeout=SOON_S).event == "resolved"

@@ -95,7 +95,7 @@ def test_what_is_not_taken_is_sent_again_and_noted_once(monkeypatch: pytest.Monk
         assert received.empty()
     why = noted.get(timeout=SOON_S)
     assert why.startswith(
-        f"{url.removesuffix('/secret')} does not take it, and is asked again: it answers 500"
+        f"could not deliver to {url.removesuffix('/secret')}, will retry: server returned 500"
     )
     assert noted.empty()
 
@@ -114,7 +114,7 @@ def test_a_webhook_that_hangs_holds_up_nobody(monkeypatch: pytest.MonkeyPatch) -
 
 @pytest.mark.parametrize(
     ("answers", "failure"),
-    [([404], "it answers 404 Not Found"), ([302], "it answers 302 Found"), ([204], "")],
+    [([404], "server returned 404 Not Found"), ([302], "server returned 302 Found"), ([204], "")],
 )
 def test_only_an_answer_that_says_so_means_that_it_was_taken(answers: list[int], failure: str) -> None:
     with receiver(answers) as (url, _):
@@ -141,6 +141,6 @@ def test_a_test_says_what_the_webhook_has_answered(session: Session) -> None:
         ]
         assert [received.get(timeout=SOON_S)["status"] for _ in range(2)] == ["firing", "resolved"]
         (*_, (_, result)) = session.execute("TEST ALERT lock_wait").fetchall()
-        assert result.startswith("it answers 500")
+        assert result.startswith("server returned 500")
         session.execute("RESET GLOBAL alert_webhook")
         assert session.execute("TEST ALERT lock_wait").fetchall() == told

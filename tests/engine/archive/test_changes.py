@@ -67,7 +67,7 @@ def test_a_gap_is_an_error_until_it_is_filled_even_by_an_older_name(timeline: Ti
     changes = Changes(timeline, 0)
     assert len(read(changes)) == 1
     put(timeline, 2, "Cc", until_us=60)
-    with pytest.raises(LogDamagedError, match="gap behind position 1"):
+    with pytest.raises(LogDamagedError, match="gap after position 1"):
         read(changes)
     put(timeline, 1, "Cb", until_us=40)
     assert [name for name, _, _ in read(changes)] == ["b", "c"]

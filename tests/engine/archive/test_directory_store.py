@@ -93,5 +93,5 @@ def test_what_a_crash_has_left_goes_but_not_what_another_node_is_writing(root: P
 
 def test_a_file_is_no_directory_for_an_archive(root: Path) -> None:
     root.touch()
-    with pytest.raises(OperationalError, match=f'cannot make the archive.*"{root}"'):
+    with pytest.raises(OperationalError, match=f'cannot create the archive.*"{root}"'):
         Objects.open(str(root)).create()

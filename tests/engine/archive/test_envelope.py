@@ -36,7 +36,7 @@ def test_an_encrypted_object_cannot_be_given_the_header_of_another(tmp_path: Pat
     stored = seal("1/a", b"packed", secret)
     end = stored.index(b"1/a") + 3
     header = stored[:end].replace(b"1/a", b"1/b")
-    with pytest.raises(OperationalError, match="not as it was encrypted"):
+    with pytest.raises(OperationalError, match="integrity check failed"):
         unseal("1/b", header + struct.pack("<I", crc32(header)) + stored[end + 4 :], secret, "it")
 
 

@@ -95,7 +95,7 @@ def test_a_damaged_or_swapped_object_is_named(store: Store, objects: Objects) ->
 
 
 def test_what_was_damaged_before_it_is_put_is_not_stored(objects: Objects) -> None:
-    with pytest.raises(OperationalError, match='archived as "1/a" is damaged'):
+    with pytest.raises(OperationalError, match='to archive as "1/a" is damaged'):
         objects.put_packed("1/a", pack(b"some bytes")[:-1])
     assert objects.names("1") == []
 
@@ -112,14 +112,14 @@ def test_with_a_key_file_the_store_sees_nothing_and_only_that_key_reads(
     assert data in store.read("1/plain")
     assert data not in store.read("1/secret")
     assert encrypted.get("1/secret") == data
-    assert refusal(objects, "1/secret") == ("F0000", "is encrypted, and no key file is given")
+    assert refusal(objects, "1/secret") == ("F0000", "is encrypted, but no key file was specified")
     assert refusal(encrypted, "1/plain") == (
         "F0000",
-        f'is not encrypted, but the key file "{right}" is given',
+        f'is not encrypted, but key file "{right}" was specified',
     )
     assert refusal(Objects.open(store.location, str(wrong)), "1/secret") == (
         "F0000",
-        f'is encrypted with another key than that in "{wrong}"',
+        f'is encrypted with a different key than the one in "{wrong}"',
     )
 
 
@@ -135,7 +135,5 @@ def test_no_key_leads_out_of_the_archive(tmp_path: Path, key: str) -> None:
     "location", ["", "a\0", "s3:/bucket", "gs://bucket", "https://me:hidden@127.0.0.1/a"]
 )
 def test_other_locations_are_refused_and_not_repeated(location: str) -> None:
-    with pytest.raises(
-        DataError, match=r"^the location of an archive is a directory, or s3://bucket/prefix$"
-    ):
+    with pytest.raises(DataError, match=r"^archive location must be a directory or s3://bucket/prefix$"):
         Objects.open(location)

@@ -109,10 +109,10 @@ def test_credentials_are_read_again_until_they_are_right(
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(file))
-    assert failure(objects) == ("42501", "there are no credentials")
+    assert failure(objects) == ("42501", "no credentials found")
     profile = f"[default]\naws_access_key_id = {ACCESS_KEY}\naws_secret_access_key = {SECRET_KEY}"
     file.write_text(f"{profile}-not")
-    assert failure(objects) == ("42501", "the store answers 403 SignatureDoesNotMatch")
+    assert failure(objects) == ("42501", "the store returned 403 SignatureDoesNotMatch")
     file.write_text(profile)
     objects.put("1/a", b"at last")
     assert objects.get("1/a") == b"at last"
@@ -122,12 +122,12 @@ def test_credentials_are_read_again_until_they_are_right(
 def test_a_token_that_cannot_be_sent_is_not_quoted(s3: Seaweed, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(s3_store, "ATTEMPTS", 1)
     monkeypatch.setenv("AWS_SESSION_TOKEN", "made-up\ntoken")
-    assert failure(Objects.open(s3.location("a")))[1].startswith("the request has failed")
+    assert failure(Objects.open(s3.location("a")))[1].startswith("the request failed")
 
 
 @pytest.mark.parametrize(
     ("listens", "reason"),
-    [(False, "the store cannot be reached"), (True, "the store does not answer in time")],
+    [(False, "the store cannot be reached"), (True, "the request timed out")],
 )
 def test_a_store_that_is_gone_or_silent_fails_in_time(
     listens: bool, reason: str, monkeypatch: pytest.MonkeyPatch

@@ -51,7 +51,7 @@ def test_closing_sends_what_is_left_and_ends_the_threads(tmp_path: Path) -> None
 
 @pytest.mark.quick
 def test_a_database_in_memory_has_no_archive(tmp_path: Path) -> None:
-    with Database.open() as database, pytest.raises(Error, match="in memory"):
+    with Database.open() as database, pytest.raises(Error, match="in-memory"):
         archiver_of(database).configure(location=str(tmp_path / "archive"))
     assert list(tmp_path.iterdir()) == []
 
@@ -71,7 +71,7 @@ def test_without_its_archive_a_database_is_as_before_and_a_new_one_is_a_new_time
         it.configure(location=str(tmp_path / "archive"))
         session.execute("INSERT INTO t VALUES (3)")
     assert (keys(tmp_path, Target(first_us)), keys(tmp_path)) == ([1], [1, 2, 3])
-    with pytest.raises(Error, match="does not have"):
+    with pytest.raises(Error, match="does not cover"):
         keys(tmp_path, Target(between_us))
 
 
@@ -80,7 +80,7 @@ def test_a_copy_of_the_directory_does_not_write_into_the_archive_until_it_is_tol
     shutil.copytree(tmp_path / "database", tmp_path / "copy")
     with Database.open(tmp_path / "copy", threads=1) as copy:
         copy.session().execute("INSERT INTO t VALUES (1)")
-        assert "is a copy" in archiver_of(copy).status().error
+        assert "was copied" in archiver_of(copy).status().error
     assert keys(tmp_path) == []
     with Database.open(tmp_path / "copy", threads=1) as copy:
         archiver_of(copy).configure(location=str(tmp_path / "archive"))
@@ -119,9 +119,9 @@ def test_a_spool_that_would_fill_the_disk_leaves_a_gap_and_a_base_backup_follows
                     it.flush()
         wait_for(lambda: it.status().backup_us > first_us)
     assert keys(tmp_path) == [1, 2]
-    with pytest.raises(Error, match="does not have") as raised:
+    with pytest.raises(Error, match="does not cover") as raised:
         keys(tmp_path, Target(moments_us[0]))
-    assert (raised.value.detail or "").count("goes from") == 2
+    assert (raised.value.detail or "").count("covers") == 2
 
 
 def test_base_backups_come_by_the_interval_and_go_by_the_retention(tmp_path: Path) -> None:
@@ -181,6 +181,6 @@ def test_a_clock_that_was_ahead_is_told_of_and_no_time_is_taken_for_another(tmp_
         database.gateway.merged_logs.pass_by(now_us() + 3_600_000_000)
         database.session().execute("INSERT INTO t VALUES (1)")
         wait_for(lambda: "ahead of this machine's clock" in archiver_of(database).status().error)
-    with pytest.raises(Error, match="which is yet to come"):
+    with pytest.raises(Error, match="is in the future"):
         keys(tmp_path, Target(now_us()))
     assert keys(tmp_path) == [1]

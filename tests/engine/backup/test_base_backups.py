@@ -33,7 +33,7 @@ def test_a_piece_that_is_whole_and_another_one_is_refused(tmp_path: Path) -> Non
         timeline = archiver_of(database).timeline()
     piece = timeline.bases()[0].files[0].pieces[1]
     timeline.objects.put(piece.key, bytes(piece.size_bytes))
-    with pytest.raises(Error, match="is not what the backup has put there"), restored(tmp_path):
+    with pytest.raises(Error, match="does not match what the backup wrote"), restored(tmp_path):
         pass
 
 

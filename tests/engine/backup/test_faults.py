@@ -259,7 +259,7 @@ def test_a_harmed_segment_of_the_spool_is_a_gap_and_keeps_nothing_else_back(shop
         shop.restart(harm_the_largest)
         harmed_us = now_us()
     until(lambda: shop.archiver.status().backup_us > harmed_us)
-    with pytest.raises(Error, match="does not have"):
+    with pytest.raises(Error, match="does not cover"):
         shop.restored(Target(shop.moments.popitem()[0]))
     shop.check()
 

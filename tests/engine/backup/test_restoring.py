@@ -148,15 +148,15 @@ def test_a_transaction_is_found_and_restored_with_or_without_it(three: Three) ->
     for last, expected in ((position, [(0,), (1,)]), (position - 1, [(0,)])):
         with restored(three.path, Target(position=last)) as session:
             assert rows(session, "SELECT k FROM t ORDER BY k") == expected
-    with pytest.raises(Error, match="no commit of the transaction"):
+    with pytest.raises(Error, match="no commit for transaction"):
         position_of(three.objects, "nonsense")
 
 
 def test_a_moment_before_or_behind_the_archive_is_refused_with_those_that_it_has(three: Three) -> None:
     for target in (Target(three.before_us), Target(now_us()), Target(position=now_us())):
-        with pytest.raises(Error, match="does not have") as raised:
+        with pytest.raises(Error, match="does not cover") as raised:
             choose(three.objects, target)
-        assert (raised.value.sqlstate, (raised.value.detail or "").count("goes from")) == ("22023", 1)
+        assert (raised.value.sqlstate, (raised.value.detail or "").count("covers")) == ("22023", 1)
 
 
 @pytest.mark.slow
@@ -170,7 +170,7 @@ def test_a_restored_database_takes_changes_and_does_not_write_into_the_archive(t
 
 def test_nothing_is_restored_over_anything(three: Three, tmp_path: Path) -> None:
     (tmp_path / "mine").write_text("kept")
-    with pytest.raises(Error, match="no empty directory"):
+    with pytest.raises(Error, match="not an empty directory"):
         restore(*choose(three.objects, LATEST), tmp_path)
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
 

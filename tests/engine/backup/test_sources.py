@@ -83,7 +83,7 @@ def test_a_copy_of_a_cluster_does_not_write_into_the_archive(tmp_path: Path) -> 
     with Members(tmp_path, count=1) as members:
         archiver_of(members.primary().database).configure(location=str(tmp_path / "archive"))
         members.crash(1)  # It goes on with a copy of its files.
-        assert "is a copy" in archiver_of(members.primary().database).status().error
+        assert "was copied" in archiver_of(members.primary().database).status().error
 
 
 def test_a_cluster_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path) -> None:

@@ -65,7 +65,7 @@ def test_a_row_that_the_log_does_not_know_is_a_difference(db: Archived) -> None:
     error = error_of(db.session, "VERIFY BACKUP")
     assert error.sqlstate == "XX001"
     assert error.detail.startswith("main.t on shard 1: ")
-    assert error.detail.endswith(" rows with other values")
+    assert error.detail.endswith(" rows with different values")
 
 
 @pytest.mark.slow

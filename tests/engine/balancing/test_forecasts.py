@@ -12,9 +12,15 @@ def test_disks_sizes_and_loads_are_foretold_the_most_urgent_first() -> None:
     shard = Shard(0, bytes=5 * GB, reads=40, bytes_trend=GB / DAY_S, load_trend=10 / HOUR_S)
     found = forecasts(state([node], (), table(shard)))
     assert [(one.what, one.why) for one in found] == [
-        ("expect it to be too busy in 6 hours", "40 statements/s, 10 more each hour; the limit is 100"),
-        ("make room, or add nodes: its disk is full in 3 days", "30 GB are free, 10 GB less each day"),
-        ("expect it to be too large in 5 days", "5 GB, 1 GB more each day; the limit is 10 GB"),
+        (
+            "expected to exceed the load limit in 6 hours",
+            "40 statements/s, growing by 10 per hour; the limit is 100",
+        ),
+        (
+            "free disk space or add nodes: its disk will be full in 3 days",
+            "30 GB free, shrinking by 10 GB per day",
+        ),
+        ("expected to exceed the size limit in 5 days", "5 GB, growing by 1 GB per day; the limit is 10 GB"),
     ]
     assert not any(one.is_automatic for one in found)
 

@@ -62,7 +62,7 @@ def test_nodes_that_somebody_has_named_are_only_advised_to_change() -> None:
 def test_a_node_without_a_group_takes_one_from_a_node_with_several_that_is_not_its_primary() -> None:
     (advice,) = for_evenness(state(nodes(5), [group("g1", "123"), group("g2", "324")]))
     assert advice.move.after == ("n1", "n3", "n5")
-    assert advice.why == "n2 keeps 2 groups, n5 none"
+    assert advice.why == "n2 hosts 2 groups, n5 hosts none"
 
 
 def test_evenness_costs_no_zone() -> None:
@@ -73,5 +73,5 @@ def test_evenness_costs_no_zone() -> None:
 def test_too_few_free_nodes_are_told_how_many_form_a_group() -> None:
     groups = [group("g1", "123")]
     (advice,) = for_evenness(state(nodes(4), groups))
-    assert (advice.about, advice.what) == ("node n4", "add 2 nodes: 3 that keep no group form one")
+    assert (advice.about, advice.what) == ("node n4", "add 2 nodes: a new group needs 3 unused nodes")
     assert list(for_evenness(state(nodes(6), [*groups, group("g2", "123")]))) == []

@@ -38,7 +38,7 @@ def test_nothing_moves_for_a_small_gain() -> None:
 
 
 def test_a_pinned_table_stays_in_its_groups() -> None:
-    assert "pinned" in only(two_groups(table(HOT, is_pinned=True))).what
+    assert "the table's ON clause" in only(two_groups(table(HOT, is_pinned=True))).what
     assert only(two_groups(table(HOT, Shard(1, "g2"), is_pinned=True))).statement.endswith("TO GROUP g2")
 
 
@@ -63,7 +63,10 @@ def test_nothing_is_done_while_a_task_is_unfinished() -> None:
 
 def test_one_hot_key_is_named_and_moves_only_away_from_other_work() -> None:
     hot = table(replace(HOT, keys=(Key("7", 0, 90, 90),)))
-    assert only(two_groups(hot)).what == "ask less for the key 7: it has 90%, and cannot be split"
+    assert (
+        only(two_groups(hot)).what
+        == "reduce traffic to the hot key 7: it has 90% of the load and cannot be split"
+    )
     others = (table(Shard(0, "g1", reads=90), name=name) for name in "ab")
     assert only(two_groups(hot, *others)).statement == "MOVE SHARD 0 OF t TO GROUP g2"
 

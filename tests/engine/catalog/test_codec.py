@@ -225,7 +225,7 @@ def test_an_owner_is_a_schema_and_a_name(owner: list[str]) -> None:
 
 @pytest.mark.parametrize("value", [None, [], 1, "catalog"])
 def test_a_value_that_is_no_object_is_refused(value: Any) -> None:
-    with pytest.raises(MalformedCatalogError, match="where an object"):
+    with pytest.raises(MalformedCatalogError, match="expected an object"):
         catalog_from_json(value)
 
 

@@ -110,7 +110,7 @@ def test_the_file_is_json_that_other_programs_can_read(store: CatalogStore) -> N
 
 
 def test_create_never_replaces_a_catalog(store: CatalogStore) -> None:
-    with pytest.raises(CatalogFileError, match="exists already"):
+    with pytest.raises(CatalogFileError, match="already exists"):
         store.create(NEW)
     assert store.load() == OLD
 
@@ -157,7 +157,7 @@ def test_a_failing_save_says_which_catalog_is_in_force(
     if nth == 1:
         assert caught.value.sqlstate == sqlstate
         assert caught.value.outcome_known
-        assert "the old one stays in force" in caught.value.message
+        assert "the previous version remains in effect" in caught.value.message
         assert store.load() == OLD
         assert not store.path.with_name("catalog.json.new").exists()
     else:

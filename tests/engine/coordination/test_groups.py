@@ -41,7 +41,7 @@ def test_what_nodes_have_of_a_group_is_known_until_it_is_gone(records: GroupReco
     records.forget(group.id, "n5")
     assert records.read().left == {}
     records.drop("g1")
-    with pytest.raises(ProgrammingError, match="no group"):
+    with pytest.raises(ProgrammingError, match='group "g1" does not exist'):
         records.drop("g1")
 
 
@@ -55,7 +55,7 @@ def test_a_group_is_placed_on_other_nodes(records: GroupRecords) -> None:
     assert known.left == {group.id: ("n4",)}
     records.place("g1", ["n4"])
     assert records.read().left == {group.id: ("n4", "n5", "n6")}
-    with pytest.raises(ProgrammingError, match="no group"):
+    with pytest.raises(ProgrammingError, match='group "g2" does not exist'):
         records.place("g2", ["n4"])
     records.place("g1", ["n7"])
     records.drop("g1")

@@ -32,7 +32,7 @@ def test_an_appender_inserts_all_or_none(con: Connection) -> None:
         with pytest.raises(duckraft.ConstraintException):
             appender.flush()
         appender.clear()
-        with pytest.raises(duckraft.ProgrammingError, match="1 values, not 2"):
+        with pytest.raises(duckraft.ProgrammingError, match="expected 1 values per row, got 2"):
             appender.append_row(2, "two")
         appender.append_row(3)
     assert con.table("t").fetchall() == [(3, "none")]
@@ -87,9 +87,9 @@ def test_batches_may_have_dictionaries_that_do_not_fit_into_one(con: Connection)
 @pytest.mark.parametrize(
     ("rows", "message"),
     [
-        ([(1, "a")], "a list has no rows of Arrow"),
-        (pa.chunked_array([[1]]), "a ChunkedArray cannot be read as rows"),
-        (pa.table({"k": [1]}), "2 values, not 1"),
+        ([(1, "a")], "cannot read Arrow data from an object of type list"),
+        (pa.chunked_array([[1]]), "could not read rows from an object of type ChunkedArray"),
+        (pa.table({"k": [1]}), "expected 2 values per row, got 1"),
     ],
 )
 def test_what_does_not_fit_is_refused_at_once(con: Connection, rows: object, message: str) -> None:

@@ -22,7 +22,7 @@ def test_it_gives_the_rows_of_its_last_execute_until_its_next_statement(con: Con
     cursor = con.execute("FROM range(4)")
     assert (cursor.fetchone(), con.fetchone(), con.description[0][0]) == ((0,), (1,), "range")
     con.cursor().execute("SELECT 1")
-    with pytest.raises(duckraft.ProgrammingError, match="no rows wait"):
+    with pytest.raises(duckraft.ProgrammingError, match="no result to fetch"):
         con.fetchall()
     assert cursor.fetchall() == [(2,), (3,)]
 
@@ -37,7 +37,7 @@ def test_a_change_gives_its_count_but_not_to_a_cursor_of_pep_249(con: Connection
         [],
         2,
     )
-    with pytest.raises(duckraft.ProgrammingError, match="gave no rows"):
+    with pytest.raises(duckraft.ProgrammingError, match="did not return rows"):
         con.cursor().execute("DELETE FROM t").fetchall()
 
 

@@ -48,9 +48,9 @@ def test_what_goes_wrong_is_told() -> None:
         connection.create_function("inverse", lambda n: 1 / n, ["BIGINT"], "DOUBLE")
         with pytest.raises(duckraft.Error, match="ZeroDivisionError"):
             connection.sql("SELECT inverse(0)").fetchall()
-        with pytest.raises(duckraft.InvalidInputException, match="how many arguments"):
+        with pytest.raises(duckraft.InvalidInputException, match="the number of arguments"):
             connection.create_function("any", lambda *_: 1)
-        with pytest.raises(duckraft.InvalidInputException, match='no function "other"'):
+        with pytest.raises(duckraft.InvalidInputException, match='function "other" was not created'):
             connection.remove_function("other")
 
 
@@ -59,7 +59,7 @@ def test_a_server_has_none() -> None:
         Database.open() as database,
         serving(database, LinesConnection) as server,
         duckraft.connect(f"duckraft://127.0.0.1:{server.port}") as connection,
-        pytest.raises(duckraft.NotSupportedError, match="a server cannot call"),
+        pytest.raises(duckraft.NotSupportedError, match="only supported for an embedded database"),
     ):
         connection.create_function("twice", twice)
 
@@ -72,10 +72,10 @@ def test_no_lasting_definition_calls_it() -> None:
             "MACRO m(n) AS n.twice()",
             "MACRO r() AS TABLE SELECT twice(1)",
         ):
-            with pytest.raises(duckraft.NotSupportedError, match="a function of this program"):
+            with pytest.raises(duckraft.NotSupportedError, match="cannot use Python function"):
                 connection.execute(f"CREATE {definition}")
             connection.execute(f"CREATE TEMP {definition}")
-        with pytest.raises(duckraft.NotSupportedError, match="a function of this program"):
+        with pytest.raises(duckraft.NotSupportedError, match="cannot use Python function"):
             connection.sql("SELECT twice(1)").create_view("w")
         assert connection.execute("SELECT m(2), * FROM v").fetchall() == [(4, 2)]
 

@@ -27,5 +27,5 @@ def test_each_mode_takes_all_rows_of_a_stream(place: str, temporary: bool) -> No
         assert count_after("replace") == 2
         with pytest.raises(ProgrammingError, match="already exists"):
             count_after("create")
-        with pytest.raises(ProgrammingError, match="'upsert' is no mode"):
+        with pytest.raises(ProgrammingError, match="invalid mode 'upsert'"):
             count_after("upsert")

@@ -153,7 +153,7 @@ def test_a_frame_is_joined_to_the_rows_that_change(opened: tuple[str, Connection
     df = ARROW  # noqa: F841
     update = "UPDATE items SET name = df.name FROM df WHERE df.id = items.id"
     if opened[0] == "groups":
-        with pytest.raises(NotSupportedError, match="a change over groups can join tables of the database"):
+        with pytest.raises(NotSupportedError, match="a write to a distributed table cannot join views"):
             ours.execute(update)
     else:
         assert ours.execute(update).rowcount == 2
@@ -202,7 +202,7 @@ def test_tables_go_before_variables_and_registered_frames_before_both(ours: Conn
     ours.unregister("ITEMS")
     ours.unregister("never registered")
     assert ours.execute("SELECT count(*) FROM items").fetchall() == [(3,)]
-    with pytest.raises(ProgrammingError, match="a dict cannot be read as a table"):
+    with pytest.raises(ProgrammingError, match="cannot read an object of type dict as a table"):
         ours.register("items", {"id": [1]})
 
 
@@ -215,7 +215,7 @@ def test_a_table_can_be_made_of_the_frame_of_its_name(ours: Connection) -> None:
 @pytest.mark.quick
 def test_variables_that_differ_in_case_alone_are_not_confused(reading: Connection) -> None:
     arrow = ARROW.slice(1)  # noqa: F841
-    with pytest.raises(ProgrammingError, match="cannot tell these variables apart"):
+    with pytest.raises(ProgrammingError, match="variable names are ambiguous"):
         reading.execute("FROM arrow a, ARROW b")
 
 
@@ -234,7 +234,7 @@ def test_only_a_temporary_view_can_be_over_a_variable(ours: Connection) -> None:
         "CREATE MACRO m() AS TABLE FROM df",
         "PREPARE p AS FROM df",
     ):
-        with pytest.raises(NotSupportedError, match='"df" is a variable of this program'):
+        with pytest.raises(NotSupportedError, match='cannot use Python variable "df"'):
             ours.execute(statement)
     ours.execute("CREATE TEMP VIEW v AS SELECT count(*) AS n FROM df; CREATE TEMP VIEW w AS FROM v")
     assert ours.execute("FROM w").fetchall() == [(3,)]

@@ -40,11 +40,11 @@ def test_a_table_that_is_hidden_is_not_changed(con: Connection) -> None:
         ),
         "MERGE INTO u USING (SELECT 1 AS a) USING (a) WHEN MATCHED THEN DELETE",
     ):
-        with pytest.raises(duckraft.ProgrammingError, match="is a relation of this connection"):
+        with pytest.raises(duckraft.ProgrammingError, match="is a relation registered on this connection"):
             con.execute(sql)
-    with pytest.raises(duckraft.ProgrammingError, match="is a relation of this connection"):
+    with pytest.raises(duckraft.ProgrammingError, match="is a relation registered on this connection"):
         con.executemany("DELETE FROM u WHERE a = ?", [[1]])
-    with pytest.raises(duckraft.ProgrammingError, match="is a relation of this connection"):
+    with pytest.raises(duckraft.ProgrammingError, match="is a relation registered on this connection"):
         con.append("u", FRAME)
     con.execute("CREATE MACRO u() AS 1; CREATE TABLE other AS FROM u; INSERT INTO other FROM u")
     assert con.execute("FROM other").fetchall() == [(77,), (77,)]

@@ -55,7 +55,7 @@ def test_options_that_conflict_are_refused(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path, threads=1, shards=2):
         duckraft.connect(tmp_path, config={"threads": "1"}, shards=2).close()
         for options in ({"threads": 2}, {"shards": 3}, {"config": {"max_memory": "1GB"}}):
-            with pytest.raises(duckraft.ConnectionException, match="has the database open with"):
+            with pytest.raises(duckraft.ConnectionException, match="already open in this process with"):
                 duckraft.connect(tmp_path, **options)
         with pytest.raises(duckraft.Error, match="no_such_setting"):
             duckraft.connect(tmp_path, config={"no_such_setting": 1})
@@ -111,7 +111,7 @@ def test_a_directory_that_was_removed_is_made_anew(tmp_path: Path) -> None:
 
 @pytest.mark.quick
 def test_nothing_is_made_to_be_read_only(tmp_path: Path) -> None:
-    with pytest.raises(duckraft.IOException, match="no database in"):
+    with pytest.raises(duckraft.IOException, match="read-only: the database does not exist"):
         duckraft.connect(tmp_path / "typo", config={"access_mode": "READ_ONLY"})
     assert list(tmp_path.iterdir()) == []
 

@@ -30,7 +30,7 @@ def test_a_closed_connection_opens_no_file(connection: duck.Connection, tmp_path
     file = tmp_path / "notes.csv"
     file.write_text("word\nplanted\n")
     for query in (f"FROM '{file}'", f"DESCRIBE '{file}'", f"FROM read_csv('{file}')", f"FROM glob('{file}')"):
-        with pytest.raises(Error, match="files need the right READ FILES"):
+        with pytest.raises(Error, match="reading files requires the READ FILES privilege"):
             duck.rows(connection, query)
     duck.execute(connection, 'CREATE TABLE "notes.csv" AS FROM range(2)')
     assert duck.rows(connection, "FROM 'notes.csv'") == [(0,), (1,)]

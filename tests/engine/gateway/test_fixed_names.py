@@ -114,7 +114,7 @@ def test_a_lasting_definition_names_no_hidden_relation(session: Session, what: s
 def test_a_table_keeps_the_macros_that_it_calls(session: Session) -> None:
     session.execute("CREATE TABLE u (k INTEGER, x INTEGER DEFAULT twice(4), CHECK (twice(x) < 100))")
     refusal = error_of(session, "CREATE TEMP MACRO twice(x) AS 1000")
-    assert (refusal.sqlstate, '"u" calls the macro "twice"' in str(refusal)) == ("0A000", True)
+    assert (refusal.sqlstate, '"u" calls macro "twice"' in str(refusal)) == ("0A000", True)
     session.execute("INSERT INTO u (k) VALUES (1)")
     assert rows(session, "SELECT x FROM u") == [(8,)]
 

@@ -54,7 +54,7 @@ def test_a_cluster_that_is_well_needs_no_frequent_query(database: Database) -> N
         (of_cluster(lag_s=10.5), "replication_lag"),
         (of_replicas(is_present=False), "node_down no_replica_in_sync"),
         (of_replicas(health=50, ailments=("it is slow",)), "node_unwell"),
-        (of_replicas(ailments=("the disk is full", "hardly any memory")), "disk_full memory_low"),
+        (of_replicas(ailments=("the disk is full", "available memory is low")), "disk_full memory_low"),
         (of_replicas(clock_ahead_s=-2.5), "clock_skew"),
     ],
 )

@@ -137,8 +137,8 @@ def test_a_full_disk_loses_lines_and_says_so_once(
         log.add(Execution("SELECT 1", "s1", 0.0))
     log.close()
     assert (log.count, log.lost, len(log.entries())) == (3, 3, 3)
-    assert [one for one in caplog.messages if "cannot be written" in one] == [
-        f"{FILE} cannot be written: No space left on device"
+    assert [one for one in caplog.messages if "could not write" in one] == [
+        f"could not write {FILE}: No space left on device"
     ]
 
 

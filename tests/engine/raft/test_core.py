@@ -163,5 +163,5 @@ def test_a_server_whose_files_are_an_older_copy_says_so_when_the_leader_counts_o
     persisted = Persisted(HardState(1), Snapshot(0, 0, MEMBERS, b""), OLD)
     follower = Raft(1, Settings(), random.Random(1), persisted)
     follower.step(Heartbeat(2, 1, 1, commit=2, round=1))
-    with pytest.raises(LogDamagedError, match="ends at entry 2, and had come to entry 3"):
+    with pytest.raises(LogDamagedError, match="ends at entry 2 but previously reached entry 3"):
         follower.step(Heartbeat(2, 1, 1, commit=3, round=2))

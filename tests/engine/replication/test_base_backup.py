@@ -19,7 +19,7 @@ def test_files_that_are_larger_than_the_disk_are_refused_before_they_come(tmp_pa
         "membership": Membership(frozenset({1})).encoded().hex(),
         "files": [["catalog.json", 1 << 60]],
     }
-    with pytest.raises(OperationalError, match="room") as caught:
+    with pytest.raises(OperationalError, match="not enough disk space") as caught:
         base_backup.fetch(tmp_path / "database", "c", 2, [json.dumps(head).encode() + b"\n"])
     assert caught.value.sqlstate == "53100"
     assert list(tmp_path.iterdir()) == []

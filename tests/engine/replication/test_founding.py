@@ -50,7 +50,7 @@ def test_all_nodes_have_the_database_and_what_is_committed_behind_it(tmp_path: P
 
 def test_what_is_no_database_at_rest_is_refused_and_leaves_nothing(tmp_path: Path, source: Path) -> None:
     found(tmp_path / "node", "c", 1, None)
-    with pytest.raises(OperationalError, match="belongs to a node"):
+    with pytest.raises(OperationalError, match="belongs to a cluster node"):
         found_from(tmp_path / "node", tmp_path / "new", "c", 1)
     with pytest.raises(OperationalError, match="there is no database"):
         found_from(tmp_path / "missing", tmp_path / "new", "c", 1)

@@ -44,7 +44,7 @@ def test_what_a_newer_version_has_written_stops_a_node_and_costs_it_no_files(
     monkeypatch.setattr(store, "NEWEST_FORMAT", store.FORMAT - 1)
     with pytest.raises(LogDamagedError) as raised:
         one.run(0)
-    assert "the version of the others" in (raised.value.hint or "")
+    assert "the same version as the other nodes" in (raised.value.hint or "")
 
     def apply(_: object) -> None:
         raise LogDamagedError("operations of version 99 are in the log")

@@ -96,7 +96,7 @@ def test_batches_are_as_large_as_was_asked(session: Session) -> None:
     sizes = [batch.num_rows for batch in reader]
     assert max(sizes) == 900
     assert sum(sizes) == 10_000
-    with pytest.raises(ProgrammingError, match="at least one row"):
+    with pytest.raises(ProgrammingError, match="batch size must be at least 1"):
         session.execute("SELECT k FROM t").fetch_record_batch(0)
 
 
@@ -156,12 +156,12 @@ def test_rows_come_as_arrow_or_as_values(session: Session) -> None:
 
     asked = session.execute("SELECT k FROM t", arrow=narrow)
     assert asked.comes_as_arrow
-    with pytest.raises(InterfaceError, match="come as Arrow"):
+    with pytest.raises(InterfaceError, match="being read in Arrow format"):
         asked.fetchone()
     assert not session.execute("SELECT k, v FROM t", arrow=narrow).comes_as_arrow
     begun = session.execute("SELECT k FROM t")
     begun.fetch_record_batch()
-    with pytest.raises(InterfaceError, match="come as Arrow"):
+    with pytest.raises(InterfaceError, match="being read in Arrow format"):
         begun.fetchall()
 
 

@@ -36,5 +36,5 @@ def test_a_part_without_rows_has_the_columns(rows) -> None:
 def test_rows_that_were_taken_away_do_not_look_like_the_end(rows) -> None:
     reader = fetched([rows.pieces(0)])
     rows.close()
-    with pytest.raises(OperationalError, match="gone"):
+    with pytest.raises(OperationalError, match="no longer available"):
         reader.read_all()

@@ -42,7 +42,7 @@ def test_the_table_is_as_it_was_published() -> None:
 
 
 def test_a_number_of_shards_that_cannot_be_is_refused() -> None:
-    with pytest.raises(ProgrammingError, match="must be 1 to 1024"):
+    with pytest.raises(ProgrammingError, match="must be between 1 and 1024"):
         ConsistentHashStrategy(KEY, 1025)
 
 

@@ -46,7 +46,7 @@ def test_a_map_that_cannot_be_is_refused(entries: Any, default: int | None, sqls
 
 
 def test_values_that_are_equal_are_one_value() -> None:
-    with pytest.raises(ProgrammingError, match="twice"):
+    with pytest.raises(ProgrammingError, match="more than once"):
         DirectoryStrategy((KeyColumn("k", "DOUBLE"),), 2, ((0.0, 0), (-0.0, 1)))
 
 

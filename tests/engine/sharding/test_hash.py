@@ -17,7 +17,7 @@ EVERY_SHARD = frozenset(range(16))
 
 @pytest.mark.parametrize("count", [0, -1, 4097])
 def test_a_number_of_shards_that_cannot_be_is_refused(count: int) -> None:
-    with pytest.raises(ProgrammingError, match="must be 1 to 4096") as caught:
+    with pytest.raises(ProgrammingError, match="must be between 1 and 4096") as caught:
         HashStrategy(ONE.key, count)
     assert caught.value.sqlstate == "22023"
 

@@ -32,7 +32,7 @@ def test_a_type_that_cannot_be_a_key_is_refused_with_its_column_and_what_to_do(t
 
 
 def test_a_key_without_columns_is_refused() -> None:
-    with pytest.raises(ProgrammingError, match="needs a column"):
+    with pytest.raises(ProgrammingError, match="requires at least one column"):
         HashStrategy((), 4)
 
 

@@ -32,7 +32,7 @@ def test_bounds_that_do_not_ascend_are_refused(
 
 
 def test_the_error_names_the_bound_that_does_not_ascend() -> None:
-    with pytest.raises(ProgrammingError, match=r"\('a'\) is not above"):
+    with pytest.raises(ProgrammingError, match=r"\('a'\) is not greater than"):
         RangeStrategy((KeyColumn("k", "VARCHAR"),), (("b",), ("a",)), True)
 
 

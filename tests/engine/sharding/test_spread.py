@@ -21,5 +21,5 @@ def test_no_value_and_no_expression_tells_the_shard() -> None:
 
 
 def test_a_number_of_shards_that_cannot_be_is_refused() -> None:
-    with pytest.raises(ProgrammingError, match="must be 1 to 4096"):
+    with pytest.raises(ProgrammingError, match="must be between 1 and 4096"):
         SpreadStrategy(0)

@@ -56,9 +56,9 @@ def test_a_date_that_python_cannot_hold_apart_cannot_be_named_in_a_clause(
     row = duck.execute(f"SELECT DATE '{text}'").fetchone()
     assert row is not None
     key = (KeyColumn("k", "DATE"),)
-    with pytest.raises(DataError, match="cannot be named"):
+    with pytest.raises(DataError, match="cannot be used in a shard clause"):
         RangeStrategy(key, (row,), True)
-    with pytest.raises(DataError, match="cannot be named"):
+    with pytest.raises(DataError, match="cannot be used in a shard clause"):
         DirectoryStrategy(key, 1, ((row[0], 0),))
 
 

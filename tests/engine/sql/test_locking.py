@@ -140,5 +140,5 @@ def test_a_locking_clause_in_a_subquery_is_refused(text: str) -> None:
     "text", ["SELECT 1 FOR UPDATE OF", "SELECT 1 FOR UPDATE OF s.t", "SELECT 1 FOR UPDATE OF a,"]
 )
 def test_of_takes_plain_names(text: str) -> None:
-    with pytest.raises(ProgrammingError, match="FOR UPDATE OF takes names"):
+    with pytest.raises(ProgrammingError, match="FOR UPDATE OF must specify unqualified names"):
         parse_row_locks(text)

@@ -128,7 +128,7 @@ def test_a_directory_of_someone_else_is_refused_by_its_content_and_left_alone(tm
 def test_the_database_of_a_node_is_opened_by_nodes_alone(tmp_path: Path) -> None:
     (tmp_path / "catalog.json").write_text("{}")
     (tmp_path / "journal").mkdir()
-    assert "belongs to a node of a cluster" in refused(tmp_path).message
+    assert "belongs to a cluster node" in refused(tmp_path).message
     assert listing(tmp_path) == {"catalog.json", "journal"}
     DataDirectory.open(tmp_path, create=False).close()
 

@@ -188,7 +188,7 @@ def test_entries_that_the_log_does_not_have_are_an_error_not_an_empty_answer(tmp
         add(log, b"ten", b"eleven")
         assert len(list(log.entries(after=9))) == 2
         for after in (0, 8, 12):
-            with pytest.raises(LogDamagedError, match="from 10 to 11"):
+            with pytest.raises(LogDamagedError, match="entries 10 to 11"):
                 log.entries(after)
         for sequence in (9, 12):
             with pytest.raises(InternalError):
@@ -266,7 +266,7 @@ def test_an_fsync_that_fails_is_never_tried_again(tmp_path: Path) -> None:
             log.sync(2)
         assert caught.value.sqlstate == "58030"
         assert not caught.value.outcome_known
-        assert "open the database again" in (caught.value.hint or "")
+        assert "reopen the database" in (caught.value.hint or "")
         disk.fails = False
         calls = disk.calls
         with pytest.raises(LogFailedError):

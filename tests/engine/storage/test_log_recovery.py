@@ -268,7 +268,7 @@ def test_an_entry_that_is_not_the_next_one_is_damage(tmp_path: Path, sequence: i
     with open_log(tmp_path / "log") as log:
         add_durably(log, b"one")
     forge(tmp_path / "log", EntryHeader(crc32(b""), 0, sequence, 0, 0, EntryKind.COMMIT, b"t"))
-    assert f"entry {sequence} stands where 2 belongs" in refusal(tmp_path / "log").message
+    assert f"expected entry 2, found entry {sequence}" in refusal(tmp_path / "log").message
 
 
 def test_an_entry_of_an_unknown_kind_is_kept_and_said_to_be_newer_when_it_is_read(tmp_path: Path) -> None:
@@ -277,7 +277,7 @@ def test_an_entry_of_an_unknown_kind_is_kept_and_said_to_be_newer_when_it_is_rea
     forge(tmp_path / "log", EntryHeader(crc32(b""), 0, 2, 0, 0, 200, b"t"))
     with open_log(tmp_path / "log") as log:
         assert log.last_sequence == 2
-        with pytest.raises(LogDamagedError, match="of kind 200"):
+        with pytest.raises(LogDamagedError, match="unrecognized kind 200"):
             bodies_of(log)
 
 

@@ -103,7 +103,7 @@ def test_a_scan_stops_at_the_first_byte_that_is_wrong(tmp_path: Path) -> None:
     start = offset_of(segment, 8)
     flip(segment.path, start + 50)
     again = open_segment(segment.path, IDENTITY)
-    assert scan(again) == (6, "the checksum of the body of entry 8 does not agree")
+    assert scan(again) == (6, "checksum mismatch in the body of entry 8")
     assert (again.last_sequence, again.end) == (7, start)
     with pytest.raises(LogDamagedError, match=f"at byte {start}:"):
         list(read_entries(segment, 7, 9))

@@ -23,12 +23,12 @@ def test_a_node_that_does_not_answer_is_marked_and_the_others_are_there(
 ) -> None:
     cluster = FakeCluster()
     cluster.elsewhere = {
-        "n3": OperationalError('node "n3" is not heard from'),
+        "n3": OperationalError('node "n3" is unreachable'),
         "n2": OF_THIS_NODE["version"].contents(database.gateway),
     }
     database.gateway.cluster = cluster
     found = session.execute("SELECT node, node_error, duckraft IS NULL FROM duckraft.all_version").fetchall()
-    assert found == [("n1", None, False), ("n2", None, False), ("n3", 'node "n3" is not heard from', True)]
+    assert found == [("n1", None, False), ("n2", None, False), ("n3", 'node "n3" is unreachable', True)]
 
 
 @pytest.mark.slow

@@ -332,7 +332,7 @@ def test_a_flush_that_fails_loses_nothing(
 
     with monkeypatch.context() as patched:
         patched.setattr(Memtable, "_commit", no_room)
-        with pytest.raises(Error, match="cannot show rows that are committed: no room") as raised:
+        with pytest.raises(Error, match=r"could not make committed rows visible on .*: no room") as raised:
             session.execute("SELECT count(*) FROM t")
         assert raised.value.sqlstate == "53200"
         with pytest.raises(Error, match="no room"):

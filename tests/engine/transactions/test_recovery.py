@@ -105,7 +105,7 @@ def test_an_entry_that_cannot_be_run_again_is_named(tmp_path: Path) -> None:
         sequence = log.append(EntryKind.COMMIT, "x", records.encode_commit((1,), impossible))
         log.sync(sequence)
         shutil.copytree(tmp_path / "db", tmp_path / "killed")
-    with pytest.raises(LogDamagedError, match=f"entry {sequence} of the log of duckraft_s1 .*no_such_table"):
+    with pytest.raises(LogDamagedError, match=f"WAL record {sequence} of duckraft_s1: .*no_such_table"):
         Database.open(tmp_path / "killed")
 
 
@@ -165,7 +165,7 @@ def test_a_checkpoint_waits_for_those_in_its_way_and_then_says_so(
         session.execute("UPDATE t SET v = 2")
         with monkeypatch.context() as patch:
             patch.setattr(transactions, "CHECKPOINT_WAIT_S", 0.0)
-            with pytest.raises(OperationalError, match="transactions are open that changed rows") as raised:
+            with pytest.raises(OperationalError, match="open transactions have uncommitted writes") as raised:
                 other.execute("CHECKPOINT")
         assert raised.value.sqlstate == "55006"
         monkeypatch.setattr(transactions, "CHECKPOINT_WAIT_S", 60.0)

@@ -98,7 +98,7 @@ def test_time_that_is_up_ends_a_wait_and_lets_those_behind_go_on(
     reader = pool.submit(locks.acquire, "t3", ("x",), _S)
     error = _error(writer)
     assert (error.sqlstate, error.message) == ("55P03", "canceling statement due to lock timeout")
-    assert error.detail == "It waited for x, which t1 locked."
+    assert error.detail == "The statement was waiting for x, locked by t1."
     assert reader.result(_SOON_S)
     assert [(line.owner, line.granted) for line in locks.snapshot()] == [("t1", True), ("t3", True)]
 

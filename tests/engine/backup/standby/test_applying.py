@@ -227,7 +227,7 @@ def test_who_was_the_primary_before_applies_nothing_again(pair: Pair, by_hand: B
     changes = by_hand.changes()
     with closing(by_hand.applier()) as outdated:
         by_hand.apply(changes)
-        with pytest.raises(SerializationError, match="another node has followed"):
+        with pytest.raises(SerializationError, match=r"another node .*concurrently"):
             outdated.apply(changes)
     assert contents(pair.standby) == contents(pair.source)
 
@@ -237,7 +237,7 @@ def test_it_stops_before_a_table_over_groups(pair: Pair, by_hand: ByHand) -> Non
     grouped = catalog.with_grouped(
         GroupedTable(replace(catalog.tables["main", "t"], name="far"), ("g1", "g2"))
     )
-    with pytest.raises(NotSupportedError, match='over groups of nodes, such as "far"'):
+    with pytest.raises(NotSupportedError, match='distributed tables, such as "far"'):
         by_hand.apply([CatalogChange(1 << 60, 0, 1 << 60, encode(grouped))])
     assert not pair.standby.catalog.grouped
 
@@ -274,7 +274,7 @@ def test_it_waits_for_a_serializable_reader_and_says_so(pair: Pair) -> None:
         assert reader.execute("FROM t").fetchall() == [(1,)]
         run(pair.source, "UPDATE t SET n = 2")
         pair.archiver.flush()
-        assert 'keeps the rows of "t"' in str(pair.wait_for(lambda status: status.trouble).trouble)
+        assert 'holds a lock on the rows of "t"' in str(pair.wait_for(lambda status: status.trouble).trouble)
         assert reader.execute("FROM t").fetchall() == [(1,)]
     pair.change()
     assert run(pair.standby, "FROM t") == [(2,)]

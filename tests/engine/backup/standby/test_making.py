@@ -29,13 +29,13 @@ def test_the_command_makes_one_that_finds_its_archive_and_key_from_anywhere(
         there.chdir(tmp_path)
         arguments = ["archive", "standby", "--follow", "--key-file", "key"]
         assert restore_command.main(arguments, standalone_mode=False) == 0
-    assert "It is a standby" in capsys.readouterr().out
+    assert "This is a standby" in capsys.readouterr().out
     pair.change(TABLE)
     assert contents(pair.standby) == contents(pair.source)
 
 
 def test_it_takes_no_moment(tmp_path: Path) -> None:
-    with pytest.raises(DataError, match="stops at no moment"):
+    with pytest.raises(DataError, match="recovery target for a standby"):
         duckraft.restore(tmp_path / "archive", tmp_path / "standby", to="1 minute ago", follow=True)
 
 
@@ -65,6 +65,6 @@ def test_tables_over_groups_are_refused_and_nothing_is_left(pair: Pair) -> None:
     with pair.source.gateway.write_lock:
         pair.source.gateway.catalogs.publish(catalog.with_grouped(far))
     pair.archiver.flush()
-    with pytest.raises(NotSupportedError, match="over groups"):
+    with pytest.raises(NotSupportedError, match="distributed tables"):
         make_standby(str(pair.archive), pair.path, threads=1)
     assert not pair.path.exists()

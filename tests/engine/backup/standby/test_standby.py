@@ -189,7 +189,7 @@ def test_a_store_that_is_away_shows_and_is_followed_again(pair: Pair) -> None:
     assert run(
         pair.standby, f"SELECT {pair.standby.gateway.alerts.rules()['standby_failing'].condition}"
     ) == [(True,)]
-    with pytest.raises(Error, match="not promoted") as raised:
+    with pytest.raises(Error, match="could not promote") as raised:
         run(pair.standby, "PROMOTE")
     assert "PROMOTE NOWAIT" in str(raised.value.hint)
     away.rename(pair.archive)

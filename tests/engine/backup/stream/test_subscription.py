@@ -173,7 +173,7 @@ def test_it_takes_the_right_to_read_now_then_and_all_the_time(connection):
     run(connection, "INSERT INTO t VALUES (2, NULL)", "DELETE FROM t", "GRANT SELECT ON t TO ada")
     result = ada.execute(f"SUBSCRIBE TO t FROM '{granted}' UNTIL NOW")
     assert result.fetchone()[4] == "progress"
-    with pytest.raises(duckraft.ProgrammingError, match="as it was"):
+    with pytest.raises(duckraft.ProgrammingError, match="as of that position"):
         result.fetchone()
 
 

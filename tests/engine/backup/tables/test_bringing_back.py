@@ -127,7 +127,7 @@ def test_sequences_hand_out_no_number_again(db: Archived) -> None:
     assert db.run("INSERT INTO t (v) VALUES (0) RETURNING id, s") == [(3002, 3003)]
     db.run("DROP TABLE t", "DROP TABLE copy", "DROP SEQUENCE down", "ALTER SEQUENCE shared RESTART")
     db.run(f"RESTORE TABLE t AS OF {moment}")
-    assert db.told() == ['the sequence "shared" has begun anew, so the table draws from "t_shared"']
+    assert db.told() == ['sequence "shared" was restarted, so the table uses "t_shared" instead']
     assert db.run("INSERT INTO t (v) VALUES (2) RETURNING id > 3002, s > 3003, d < -6005") == [(True,) * 3]
     assert db.run("SELECT nextval('shared')") == [(1,)]
     assert db.database.catalog.sequence("main", "t_id_seq").identity == "BY DEFAULT"
@@ -145,7 +145,7 @@ def test_what_cannot_come_back_is_told_without_a_value(db: Archived) -> None:
     )
     moment = now()
     db.run(f"RESTORE TABLE t AS OF {moment} AS copy")
-    assert db.told() == ["a foreign key was left out: the table has another name"] * 2
+    assert db.told() == ["a foreign key was not restored: the table has a different name"] * 2
     assert db.run("SELECT index_name FROM duckdb_indexes() ORDER BY 1") == [("copy_g",), ("t_g",)]
     db.run("DROP TABLE t CASCADE", "DROP TABLE gone", "DELETE FROM emptied")
     notices = db.database.backups.restore_table("t", moment.strip("'")).notices
@@ -174,7 +174,7 @@ def test_the_built_in_role_restores_for_others_and_gains_nothing(db: Archived) -
     for sql in ("BACKUP", "SHOW BACKUPS", "SHOW ARCHIVE", "SHOW COMMITS", f"RESTORE TABLE t AS OF {moment}"):
         assert "secret" not in repr(keeper.execute(sql).fetchall())
     assert [notice.message for notice in keeper.take_notices()] == [
-        "rights that were lost since are not given back: to again, keeper"
+        "privileges lost since then were not restored for again, keeper"
     ]
     for sql in ("FROM t", "DELETE FROM t", "DROP TABLE t", "CREATE TABLE x (k INTEGER)", "SHOW SESSIONS"):
         assert error_of(keeper, sql).sqlstate == "42501", sql
@@ -218,8 +218,8 @@ def test_a_trigger_whose_owner_is_gone_does_not_become_a_superusers(db: Archived
     assert db.database.catalog.access.owners == owners
     db.run("DROP TABLE t", "DROP USER ada", f"RESTORE TABLE t AS OF {moment}")
     assert db.told() == [
-        'the table belongs to the superusers: "ada" has ceased to own it',
-        'the trigger "again" was left out: its owner is gone',
+        'the table is owned by the superusers because "ada" no longer owns it',
+        'the trigger "again" was not restored: its owner no longer exists',
     ]
 
 

@@ -37,7 +37,7 @@ def test_values_of_numpy_are_those_of_python() -> None:
 
 
 def test_what_is_no_value_is_refused() -> None:
-    with pytest.raises(ProgrammingError, match="no value for a set"):
+    with pytest.raises(ProgrammingError, match="type set to an SQL value"):
         literal({1})
 
 

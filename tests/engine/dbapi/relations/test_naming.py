@@ -47,7 +47,7 @@ def test_a_relation_keeps_the_frame_that_it_was_made_of(con: Connection) -> None
 
 def test_a_table_of_a_relation_is_not_taken_for_one_of_with(con: Connection) -> None:
     few = con.table("t").limit(1)  # noqa: F841
-    with pytest.raises(duckraft.NotSupportedError, match='reads a table "t"'):
+    with pytest.raises(duckraft.NotSupportedError, match='reads table "t"'):
         con.sql("WITH t AS (SELECT 1) FROM few")
 
 
@@ -76,7 +76,7 @@ def test_variables_that_differ_in_case_alone_are_refused(con: Connection) -> Non
     one, ONE, oNe = con.sql("SELECT 1"), con.sql("SELECT 2"), pd.DataFrame({"n": [3]})  # noqa: F841, N806
     for run in (con.sql, con.execute):
         for other in ("ONE", "oNe"):
-            with pytest.raises(duckraft.ProgrammingError, match="cannot tell these variables apart"):
+            with pytest.raises(duckraft.ProgrammingError, match="variable names are ambiguous"):
                 run(f"FROM one UNION ALL FROM {other}")
 
 
@@ -97,7 +97,7 @@ def test_a_name_may_be_the_argument_of_query_table(con: Connection) -> None:
     for run in (con.sql, con.execute):
         assert run("SELECT x.n FROM query_table('few') x, query_table('frame')").fetchall() == [(1,)]
         assert run("FROM query_table('few') WHERE n = 1").fetchall() == [(1,)]
-        with pytest.raises(duckraft.NotSupportedError, match="cannot look up"):
+        with pytest.raises(duckraft.NotSupportedError, match="cannot pass Python relation"):
             run("FROM pragma_table_info('few')")
 
 

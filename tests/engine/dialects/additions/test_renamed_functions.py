@@ -72,9 +72,9 @@ def test_a_template_can_be_a_parameter(ask: Asking) -> None:
 @pytest.mark.parametrize(
     ("call", "hint"),
     [
-        ("to_char(12.5, 'L999D99')", "writes a number"),
+        ("to_char(12.5, 'L999D99')", "to format a number"),
         ("to_char(now(), 'Month')", "FMMonth"),
-        ("to_char(now(), lower('YYYY'))", "into the statement"),
+        ("to_char(now(), lower('YYYY'))", "Use a string literal"),
         ("to_date('1/2/24', 'DD/MM/YY')", "strptime"),
         ("acldefault('n', nspowner) FROM pg_namespace", "EXPORT DATABASE"),
     ],

@@ -429,7 +429,7 @@ def test_values_that_do_not_travel_are_refused(session: Session) -> None:
         "CREATE TABLE n SHARD BY EVENLY SHARDS 3 AS SELECT row(1, 2::UNION(a INTEGER)) AS v FROM range(9)"
     )
     with begun(session, {0: "INSERT INTO n FROM n"}) as writers:
-        with pytest.raises(NotSupportedError, match="do not travel"):
+        with pytest.raises(NotSupportedError, match="cannot be transferred"):
             seen(session, writers, "SELECT * FROM n")
         assert seen(session, writers, "SELECT count(*) FROM n") == [(12,)]
         assert left_behind(session) == []
