@@ -23,7 +23,7 @@ from .cardinality import Estimator
 from .description import hint, steps
 from .environment import Environment
 from .expressions import Column, Trait, sql_of, typed_null
-from .operators import Exchange, Node, Query, Reference, Scan, Site, Source
+from .operators import Clause, Exchange, Node, Query, Reference, Scan, Site, Source
 from .placement import COORDINATOR, THIS_PLACE
 from .pruning import in_order
 from .writer import NO_COLUMN, Writer
@@ -154,9 +154,9 @@ class _Cutter:
         destination = None if node.destination is None else sql_of(node.destination, writer.label)
         rows, size = (copies * (one or 0) for one in (source.rows, source.bytes))
         move = Move(_moved(source), kind, source, places, destination, node.reason, rows, size)
-        if any(one.traits & Trait.VOLATILE for one in nodes):
+        if any(one.traits & Trait.VOLATILE or isinstance(one, Clause) for one in nodes):
             return MoveSlot(move)
-        # Rows that several parts of a query need move once.
+        # Rows that several parts of a query need move once, unless they are random or a sample.
         text = source.sql(lambda table: repr(table.key))
         return MoveSlot(self._moves.setdefault((text, source.shards, places, destination), move))
 

@@ -54,6 +54,12 @@ def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
             assert [move.describe() for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE] == []
 
 
+def test_two_samples_of_one_table_are_drawn_separately(both: Both) -> None:
+    sample = "SELECT k FROM b TABLESAMPLE 50% (bernoulli)"
+    both.session.execute(f"SELECT x IN ({sample}), x + 1 IN ({sample}) FROM a").fetchall()
+    assert len(both.session.context.execution.plan.moves()) == 2
+
+
 def test_a_wide_pivot_is_answered_without_exporting_its_plan(both: Both) -> None:
     both.check("PIVOT a ON d, s USING count(*) GROUP BY x")
     assert "PIVOT has more than" in both.session.context.execution.plan.reason
