@@ -44,8 +44,13 @@ from .reader import DOMAIN
 def decorrelate(query: Query) -> Query:
     """The query without the domains that can be replaced, and with each CTE that is read once in its place."""
     if any(name.startswith(DOMAIN) for name in query.ctes):
-        ctes = {name: _decorrelated(node) for name, node in query.ctes.items()}
-        query = replace(query, root=_decorrelated(query.root), ctes=ctes)
+        guarded: set[str] = set()
+        root = _decorrelated(query.root, guarded, may_fail=False)
+        ctes = {
+            name: _decorrelated(query.ctes[name], guarded, may_fail=name in guarded)
+            for name in reversed(list(query.ctes))
+        }
+        query = replace(query, root=root, ctes=dict(reversed(ctes.items())))
     return _inlined(query)
 
 
@@ -70,13 +75,21 @@ def _is_domain(node: Node) -> bool:
     return isinstance(node, Reference) and node.name.startswith(DOMAIN)
 
 
-def _decorrelated(node: Node, *, may_fail: bool = False) -> Node:
-    """may_fail: an operator of the subquery above it can fail on rows that only the domain excludes."""
-    ends_subquery = isinstance(node, Join) and any(key.op == NOT_DISTINCT for key in node.keys)
-    below_may_fail = not ends_subquery and (may_fail or bool(node.traits & Trait.FALLIBLE))
-    node = node.mapped(lambda below: _decorrelated(below, may_fail=below_may_fail))
+def _decorrelated(node: Node, guarded: set[str], *, may_fail: bool) -> Node:
+    """may_fail: an operator above it can fail on rows that only a domain excludes.
+
+    guarded: collects the CTEs that are read below such an operator.
+    """
+    if may_fail and isinstance(node, Reference):
+        guarded.add(node.name)
+    below_may_fail = may_fail or bool(node.traits & Trait.FALLIBLE)
     if not isinstance(node, Join):
-        return node
+        return node.mapped(lambda below: _decorrelated(below, guarded, may_fail=below_may_fail))
+    # The join that ends a subquery takes only those rows of it that the outer rows ask for.
+    ends_subquery = node.kind.is_left_driven and any(key.op == NOT_DISTINCT for key in node.keys)
+    left = _decorrelated(node.left, guarded, may_fail=below_may_fail or node.kind is JoinKind.SINGLE)
+    right = _decorrelated(node.right, guarded, may_fail=below_may_fail and not ends_subquery)
+    node = node.with_inputs([left, right])
     if node.kind in (JoinKind.SEMI, JoinKind.ANTI):
         return _with_outer_columns(node)
     if node.kind in (JoinKind.INNER, JoinKind.LEFT) and (hoisted := _hoisted(node)) is not None:
