@@ -116,7 +116,14 @@ def term(
         if not isinstance(piece, str):
             columns |= piece.columns
             traits = traits | piece.traits if piece.traits else traits
+    if op == "TRY" and not any(map(_calls_error, pieces)):
+        traits &= ~Trait.FALLIBLE
     return Term(op, pieces, sql_type, collation, columns, traits)
+
+
+def _calls_error(piece: str | Expr) -> bool:
+    """DuckDB takes `error` for volatile, and refuses it in TRY."""
+    return isinstance(piece, Term) and (piece.op == "error" or any(map(_calls_error, piece.pieces)))
 
 
 TRUE = term("literal", "TRUE", sql_type=BOOLEAN)

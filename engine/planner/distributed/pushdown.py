@@ -2,7 +2,8 @@
 
 It also adds the conditions that others imply, and simplifies joins whose results are filtered: a mark join becomes a
 semi or anti join, an outer join an inner one.
-Promises: volatile conditions stay where they are, and those that can fail do not enter a subquery.
+Promises: volatile conditions stay where they are. One that can fail does not enter a subquery, nor pass a join,
+which may be all that DuckDB's export shows of a subquery. A form of it that cannot fail goes on instead.
 """
 
 from __future__ import annotations
@@ -96,7 +97,10 @@ class _Pushdown:
                 return filtered(self.push(node.child, [*movable, *conditions]), _without(own, movable))
             case Extend():
                 inlined = {one: substitute(one, node.values) for one in conditions}
-                below = self.push(node.child, [one for one in inlined.values() if not one.traits])
+                down = [one for one in inlined.values() if not one.traits]
+                if not all(isinstance(one, Scan | Filter | Extend) for one in node.child.walk()):
+                    down += _tolerant(inlined.values())
+                below = self.push(node.child, down)
                 return filtered(node.with_inputs([below]), (one for one in inlined if inlined[one].traits))
             case Limit(child=Extend() as extend) if not extend.traits & Trait.VOLATILE and _is_sorted(extend):
                 return self.push(extend.with_inputs([node.with_inputs([extend.child])]), conditions)
@@ -119,6 +123,8 @@ class _Pushdown:
         if join.mark is not None and (simpler := _without_mark(join, join.mark, above)) is not None:
             return self.push(*simpler)
         join = _narrowed(join, above)
+        held = [one for one in above if one.traits and _is_guarded(join, one)]
+        above = [*_without(above, held), *_tolerant(held)]
         own = _factored(join.conditions)
         left, right = join.left.columns, join.right.columns
         to_left: list[Expr] = []
@@ -140,7 +146,24 @@ class _Pushdown:
                 if one.columns and one.columns <= right
             ]
         inputs = self.push(join.left, to_left), self.push(join.right, to_right)
-        return filtered(replace(join, left=inputs[0], right=inputs[1], conditions=tuple(own)), above)
+        joined = replace(join, left=inputs[0], right=inputs[1], conditions=tuple(own))
+        return filtered(joined, [*above, *held])
+
+
+def _is_guarded(join: Join, condition: Expr) -> bool:
+    """Whether the join removes rows of the one relation that a condition reads. One over several joins them."""
+    if join.kind not in (JoinKind.INNER, JoinKind.SEMI, JoinKind.ANTI, JoinKind.ASOF_INNER):
+        return False
+    node: Node | None = join
+    while isinstance(node, Join):
+        node = next((below for below in node.inputs if condition.columns <= below.columns), None)
+    return node is not None
+
+
+def _tolerant(conditions: Iterable[Expr]) -> list[Expr]:
+    """For each condition that can fail, one that also keeps the rows on which it does."""
+    tried = (term("TRY", "TRY(", one, " IS TRUE)") for one in conditions if one.traits)
+    return [term("", "(", one, " IS NOT FALSE)", sql_type=BOOLEAN) for one in tried if not one.traits]
 
 
 def _is_of(condition: Expr, *sides: Expr) -> bool:

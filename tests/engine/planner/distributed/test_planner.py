@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from duckraft.engine.errors import Error
 from duckraft.engine.planner.plan import MoveKind
 from tests.engine.planner.distributed import statements
 from tests.engine.planner.distributed.checking import check, misestimated
@@ -52,6 +53,13 @@ def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
             with misestimated(seed):
                 plan = check(both, sql)
             assert [move.describe() for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE] == []
+
+
+def test_a_condition_that_can_fail_filters_rows_before_they_move_and_still_fails(both: Both) -> None:
+    joined = "SELECT count(*) FROM a JOIN c ON a.k = c.k WHERE a.s[2:]::INT = 1 AND c.s[2:]::INT = 1"
+    assert ["TRY(" in move.source.sql(str) for move in check(both, joined).moves()] == [True]
+    with pytest.raises(Error, match="Division by zero"):
+        both.session.execute("SELECT a.x FROM a JOIN c ON a.x = c.k WHERE 10 // a.x > 1").fetchall()
 
 
 def test_two_samples_of_one_table_are_drawn_separately(both: Both) -> None:
