@@ -45,7 +45,14 @@ SYSTEM = '"system"'
 
 _STABLE = CLOCKS | {"current_setting", "current_database", "current_schema", "getvariable"}
 _RANDOM = frozenset({"random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "sleep_ms"})
-_FALLIBLE = frozenset({"error", "strptime"})
+_PARSERS = frozenset(
+    {
+        *("strptime", "make_date", "make_time", "make_timestamp", "make_timestamptz"),
+        *("chr", "decode", "from_base64", "from_hex", "unhex", "from_binary", "unbin", "url_decode"),
+    }
+)
+_JSON_READERS = re.compile(r"->>?|from_json.*|json_(?!valid|object|array$|quote).*")
+"""They fail on a text that is no JSON."""
 _DIVISIONS = frozenset({"//", "%", "divide", "mod"})
 """They fail if the divisor is zero, unlike `/`."""
 _INFIX = frozenset({"+", "-", "*"})
@@ -214,7 +221,7 @@ class ExpressionReader:
     def _scalar(self, name: str, function: str, arguments: Sequence[Expr], *, is_consistent: bool) -> Expr:
         if name in _INFIX and len(arguments) == 2 and not function.startswith(SYSTEM):
             return term(name, "(", arguments[0], f" {name} ", arguments[1], ")")
-        if name in _FALLIBLE or (name in _DIVISIONS and arguments[-1].columns):
+        if _can_fail(name, arguments):
             traits = Trait.FALLIBLE
         elif is_consistent:
             traits = Trait.NONE
@@ -251,6 +258,15 @@ class ExpressionReader:
         column = self._columns.new(name, "BIGINT" if is_number else self.type_of(call))
         self.extracted.windows.setdefault(partition, {})[column] = call
         return column
+
+
+def _can_fail(name: str, arguments: Sequence[Expr]) -> bool:
+    """Whether a function rejects some values of its arguments. Overflows are too rare to plan for."""
+    if name in _DIVISIONS:
+        return bool(arguments[-1].columns)
+    if _JSON_READERS.fullmatch(name):
+        return any(one.columns and one.type == "VARCHAR" for one in arguments)
+    return name == "error" or (name in _PARSERS and any(one.columns for one in arguments))
 
 
 def _combined(items: Sequence[Item], *, is_enclosed: bool) -> Expr:

@@ -160,10 +160,22 @@ def cast(expression: Expr, sql_type: str) -> Expr:
     is_literal = op_of(expression) == "literal"
     if expression.type == sql_type and not expression.collation and not is_literal:
         return expression
-    parses = bool(expression.columns) and expression.type in ("VARCHAR", "JSON", "") and sql_type != "VARCHAR"
-    parses = parses and (bool(expression.type) or op_of(expression) not in _STRICT)
-    traits = Trait.FALLIBLE if parses else Trait.NONE
+    traits = Trait.FALLIBLE if expression.columns and _cast_can_fail(expression, sql_type) else Trait.NONE
     return term("CAST", "CAST(", expression, f" AS {sql_type})", sql_type=sql_type, traits=traits)
+
+
+def _cast_can_fail(expression: Expr, sql_type: str) -> bool:
+    """Whether it may parse a text, or take a number to a type that lacks some values."""
+    source = expression.type
+    if source in ("VARCHAR", "JSON", ""):
+        return sql_type != "VARCHAR" and (bool(source) or op_of(expression) not in _STRICT)
+    if source in ("FLOAT", "DOUBLE"):
+        return bool(_INTEGER.fullmatch(sql_type)) or sql_type.startswith("DECIMAL")
+    if not (_INTEGER.fullmatch(source) and _INTEGER.fullmatch(sql_type)):
+        return False
+    if source.startswith("U") == sql_type.startswith("U"):
+        return width(sql_type) < width(source)
+    return sql_type.startswith("U") or width(sql_type) <= width(source)
 
 
 def op_of(expression: Expr) -> str:
