@@ -11,7 +11,7 @@ from dataclasses import field, replace
 from ...lazy import dataclass
 from ..mergeable import BY_VALUE, HOLISTIC, IDEMPOTENT, MEANS, ORDERLESS, average, has_count, restored_state
 from .expressions import NOT_DISTINCT, Column, Expr, Trait, cast, compare, is_key, over_nulls, term
-from .operators import Aggregate, Call, Extend, Join, JoinKind, Node
+from .operators import Aggregate, Call, Extend, Node
 from .placement import Placed, Placement, Planning, Scheme
 
 _FEW_GROUPS = 100
@@ -84,8 +84,10 @@ def _distinct_key(
     return key if planning.estimator.distinct(partial.node, node.keys) < _FEW_GROUPS else None
 
 
-def by_distinct_argument(planning: Planning, node: Aggregate, child: Placed) -> Node | None:
-    """An aggregate with several DISTINCT arguments as a join of one aggregate for each; None if that gains nothing.
+def by_distinct_argument(
+    planning: Planning, node: Aggregate, child: Placed
+) -> tuple[list[Placed], list[Expr]] | None:
+    """A large aggregate with several DISTINCT arguments as one aggregate for each, and the conditions that join them.
 
     Together they would move every combination of their values, which may be every row.
     """
@@ -93,23 +95,22 @@ def by_distinct_argument(planning: Planning, node: Aggregate, child: Placed) -> 
     for column, call in node.calls.items():
         if _needs_distinct_values(call):
             parts.setdefault(call.arguments, {})[column] = call
-    if len(parts) < 2 or node.sets or child.exchanges or child.placement.keeps_together(node.keys):
+    if len(parts) < 2 or node.sets or child.placement.keeps_together(node.keys):
         return None
-    can_repeat = not node.traits & Trait.VOLATILE and all(one.is_deterministic for one in node.child.walk())
-    if not can_repeat or any(key.collation for key in node.keys):
+    needed = node.needs(frozenset())
+    if any(key.collation for key in node.keys) or not planning.is_large(child.node, needed, is_final=False):
         return None
-    if not planning.is_large(child.node, node.needs(frozenset()), is_final=False):
-        return None
+    child = planning.repeatable(child, needed)
     _, *others = parts.values()
     first = {column: call for column, call in node.calls.items() if all(column not in one for one in others)}
-    joined: Node = replace(node, calls=first)
+    members = [place_aggregate(planning, replace(node, calls=first), child, is_final=False)]
+    conditions: list[Expr] = []
     for calls in others:
         keys: dict[Column, Expr] = {planning.columns.like(key): key for key in node.keys}
-        conditions = tuple(compare(key, NOT_DISTINCT, copy) for copy, key in keys.items())
-        joined = Join(
-            JoinKind.INNER, joined, Aggregate(Extend(node.child, keys), tuple(keys), calls), conditions
-        )
-    return joined
+        conditions += [compare(key, NOT_DISTINCT, copy) for copy, key in keys.items()]
+        part = replace(node, keys=tuple(keys), calls=calls)
+        members.append(place_aggregate(planning, part, child.extended(keys), is_final=False))
+    return members, conditions
 
 
 def _needs_distinct_values(call: Call) -> bool:

@@ -13,10 +13,10 @@ from dataclasses import replace
 
 from ..plan import MoveKind
 from .aggregates import by_distinct_argument, place_aggregate
-from .eager import Eager, eager_of
+from .eager import eager_of
 from .environment import Environment, Statistics
 from .expressions import Column, Columns, Expr, Trait, arguments_of, op_of, sql_of, substitute, term
-from .joins import place_inner_joins, place_join
+from .joins import join_members, place_inner_joins, place_join
 from .operators import (
     Aggregate,
     Clause,
@@ -75,6 +75,8 @@ class Distribution:
                 placed = place_join(self.planning, node, wanted)
             case SetOperation():
                 placed = self._set_operation(node, is_final=is_final)
+            case Aggregate():
+                placed = self._aggregate(node, wanted, is_final=is_final)
             case Limit():
                 placed = self._limit(node, wanted, is_final=is_final)
             case Unary():
@@ -122,12 +124,8 @@ class Distribution:
             return self._window(node.child, needed, node.conditions, is_final=is_final).under(node)
         if isinstance(node, Window):
             return self._window(node, wanted, (), is_final=is_final)
-        if isinstance(node, Aggregate) and (eager := eager_of(planning, node)) is not None:
-            return self._over_joins(eager, is_final=is_final)
         child = self._input(node, needed, is_final=is_final)
         match node:
-            case Aggregate():
-                return self._aggregate(node, child, wanted, is_final=is_final)
             case Extend():
                 return child.extended(node.values)
             case Distinct() if not child.placement.keeps_together(node.keys):
@@ -139,21 +137,23 @@ class Distribution:
                 child = planning.gather(child, needed, "the rows are sorted or sampled as a whole")
         return child.under(node)
 
-    def _aggregate(
-        self, node: Aggregate, child: Placed, wanted: frozenset[Column], *, is_final: bool
-    ) -> Placed:
-        if (joined := by_distinct_argument(self.planning, node, child)) is not None:
-            return self._place(joined, wanted)
-        return place_aggregate(self.planning, node, child, is_final=is_final)
-
-    def _over_joins(self, eager: Eager, *, is_final: bool) -> Placed:
-        joined = place_inner_joins(self.planning, eager.join, eager.wanted, eager).extended(eager.keys)
-        if not eager.is_applied:
-            return place_aggregate(self.planning, eager.aggregate, joined, is_final=is_final)
-        second = replace(eager.aggregate, calls=eager.phases.final)
-        return place_aggregate(self.planning, second, joined, is_final=is_final).extended(
-            eager.phases.results
-        )
+    def _aggregate(self, node: Aggregate, wanted: frozenset[Column], *, is_final: bool) -> Placed:
+        planning = self.planning
+        if (eager := eager_of(planning, node)) is None:
+            child = self._input(node, node.needs(wanted) & node.child.columns, is_final=is_final)
+        else:
+            node = eager.aggregate
+            child = place_inner_joins(planning, eager.join, eager.wanted, eager).extended(eager.keys)
+            if eager.is_applied:
+                second = replace(node, calls=eager.phases.final)
+                merged = place_aggregate(planning, second, child, is_final=is_final)
+                return merged.extended(eager.phases.results)
+        whole = place_aggregate(planning, node, child, is_final=is_final)
+        if (parts := by_distinct_argument(planning, node, child)) is None:
+            return whole
+        joined = join_members(planning, *parts, wanted)
+        added = [one for one in whole.exchanges if one not in child.exchanges]
+        return joined if planning.cost(joined.exchanges) < planning.cost(added) else whole
 
     def _input(self, node: Unary, needed: frozenset[Column], *, is_final: bool) -> Placed:
         child = self._place(node.child, needed, is_final=is_final)

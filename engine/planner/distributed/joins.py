@@ -91,8 +91,18 @@ def place_inner_joins(
         own = [one for one in conditions if one.columns <= relation.columns]
         conditions = [one for one in conditions if not one.columns <= relation.columns]
         members.append(planning.place(filtered(relation, own), needed & relation.columns))
-    joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
-    return joined.extended(aliases)
+    return join_members(planning, members, conditions, wanted, eager).extended(aliases)
+
+
+def join_members(
+    planning: Planning,
+    members: list[Placed],
+    conditions: Sequence[Expr],
+    wanted: frozenset[Column],
+    eager: Eager | None = None,
+) -> Placed:
+    """The inner join of planned inputs."""
+    return _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
 
 
 def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[Placed, Placed, Join]]:

@@ -266,6 +266,14 @@ class Planning:
         self.ctes.setdefault(name, placed.node)
         self.shared[name] = Placed(placed.node, placement)
 
+    def repeatable(self, placed: Placed, wanted: frozenset[Column]) -> Placed:
+        """The same rows for several readers: as they are if computing them again moves nothing, or else as a CTE."""
+        if all(map(_is_repeatable, placed.node.walk())):
+            return placed
+        name = f"cte_{self.columns.new('', '').number}"
+        self.share(name, placed)
+        return self.read(Reference(name, {one: one for one in in_order(wanted & placed.node.columns)}))
+
     def read(self, reference: Reference) -> Placed:
         """A reference to a CTE that is shared."""
         names = {own: column for column, own in reference.outputs.items()}

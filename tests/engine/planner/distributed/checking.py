@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from math import prod
 from random import Random
 from typing import Any
 from unittest.mock import patch
@@ -31,6 +32,19 @@ def misestimated(seed: int) -> Iterator[None]:
         size_classes=lambda _: object(),
         selectivity=lambda _, table, condition: draw(table.name, condition) ** 6,
         distinct=lambda self, table, values, _: rows(self, table) ** draw(table.name, values) ** 0.3,
+    ):
+        yield
+
+
+@contextmanager
+def estimated(rows: Mapping[str, int], distinct: Mapping[str, int]) -> Iterator[None]:
+    """These rows by table, and distinct values by column. No plan is found in the cache."""
+    with patch.multiple(
+        Samples,
+        rows=lambda _, table: rows[table.name],
+        size_classes=lambda _: object(),
+        selectivity=lambda *_: None,
+        distinct=lambda _self, _table, values, _: prod(distinct[one.strip('"')] for one in values),
     ):
         yield
 

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.errors import Error
 from duckraft.engine.planner.plan import MoveKind
 from tests.engine.planner.distributed import statements
-from tests.engine.planner.distributed.checking import check, misestimated
+from tests.engine.planner.distributed.checking import check, estimated, misestimated
 from tests.engine.running.grouped.both import Both, opened
 from tests.engine.running.grouped.random_queries import Queries, fill
 
@@ -53,6 +53,18 @@ def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
             with misestimated(seed):
                 plan = check(both, sql)
             assert [move.describe() for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE] == []
+
+
+def test_several_distinct_arguments_move_apart_if_their_combinations_are_many(both: Both) -> None:
+    rows = {"a": 10**9, "r": 10, "c": 10}
+    for source in ("a", "a JOIN r ON a.k = r.k", "a JOIN c ON a.k = c.k"):
+        sql = f"SELECT a.x, count(DISTINCT a.s), count(DISTINCT a.d), sum(a.m) FROM {source} GROUP BY a.x"
+        for values, are_together in ((10_000, False), (3, True)):
+            with estimated(rows, {"k": 10, "x": 10, "s": values, "d": values}):
+                plan = check(both, sql)
+            moved = [move.source for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE]
+            types = [one.row_type for one in (*plan.fragments(), *moved)]
+            assert any("VARCHAR" in one and "DATE" in one for one in types) is are_together, sql
 
 
 def test_a_condition_that_can_fail_filters_rows_before_they_move_and_still_fails(both: Both) -> None:
