@@ -201,7 +201,8 @@ def _merge(planning: Planning, node: Aggregate, column: Column, call: Call, phas
         restored = restored_state(name, [_type_of(planning, one) for one in call.arguments])
         if restored is None or "ENUM" in restored:
             return False
-        exported = replace(call, suffix=" EXPORT_STATE")
+        # DuckDB exports no state of a DISTINCT call. One that gets here gives the same without DISTINCT.
+        exported = replace(call, is_distinct=False, suffix=" EXPORT_STATE")
         state = new(name, "STRUCT()", sample=f"({over_nulls(exported.expression)})")
         combined = new(name, "STRUCT()")
         phases.partial[state] = exported

@@ -38,6 +38,7 @@ AGGREGATES = [
     "SELECT x % 2, count(DISTINCT k), sum(DISTINCT k), count(DISTINCT s), count(DISTINCT d), max(m) FROM a GROUP BY 1",
     "SELECT count(DISTINCT 1), count(*), quantile_disc(DISTINCT x, 0.5) FROM a WHERE x < 0",
     "SELECT count(DISTINCT x + 1), min(DISTINCT s), count(DISTINCT 1) FROM a",
+    "SELECT arg_max(DISTINCT k + 1, k), min(DISTINCT s COLLATE NOCASE), max(DISTINCT k::BIT) FROM a WHERE k < 9",
     "SELECT x, s, grouping(x, s), count(*), count(DISTINCT k), sum(x) FROM a GROUP BY ROLLUP (x, s)",
     "SELECT k, x, count(*) FROM a GROUP BY k, CUBE (x) HAVING k < 9 AND (x IS NULL OR x = 1)",
     "SELECT k, count(*) FROM a WHERE k < 0 GROUP BY GROUPING SETS ((k), ())",
