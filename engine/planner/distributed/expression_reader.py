@@ -58,7 +58,7 @@ _DIVISIONS = frozenset({"//", "%", "divide", "mod"})
 _INFIX = frozenset({"+", "-", "*"})
 _BEFORE_OPERAND = frozenset({"AND", "OR", "NOT", "WHEN", "THEN", "ELSE", "FROM", "BETWEEN", "WHERE", "BY"})
 _BINARY_COLLATIONS = frozenset({"c", "posix", "binary"})
-_LITERAL = re.compile(r"[0-9]|[eE]?'|(?:TRUE|FALSE|NULL)$")
+_LITERAL = re.compile(r"[0-9]|[eEB]?'|(?:TRUE|FALSE|NULL)$")
 _SPELLINGS = {'"JSON"': "JSON", "TIMESTAMPTZ": "TIMESTAMP WITH TIME ZONE"}
 
 Item = str | Expr

@@ -18,7 +18,12 @@ class Tokens:
     """Those of one text. Behind the last are empty ones, so that looking ahead needs no check."""
 
     def __init__(self, text: str) -> None:
-        self.texts = [lexeme.text for lexeme in read_lexemes(text)]
+        self.texts: list[str] = []
+        for lexeme in read_lexemes(text):
+            if lexeme.text.startswith("'") and self.texts[-1:] == ["B"]:
+                self.texts[-1] += lexeme.text  # A bit string, which the lexer reads as a word and a string.
+            else:
+                self.texts.append(lexeme.text)
         self.count = len(self.texts)
         self.texts += [""] * 8
         self._closing: dict[int, int] = {}

@@ -17,6 +17,7 @@ BLOCKS = [
     "SELECT (k, x) = (1, 1), x IS NULL, x IS DISTINCT FROM 1, x NOT BETWEEN 1 AND 2, map {k: s} FROM a",
     "SELECT coalesce(*COLUMNS('^[kx]$')) FROM a",
     "SELECT a FROM a",
+    "SELECT get_bit('0110'::BIT, k % 4) FROM a",
     "SELECT k FROM a WHERE k IN (1, 2) OR k = 7",
     "SELECT count(*) FROM a WHERE now() - INTERVAL 0 DAY = now() AND current_date >= DATE '2026-01-01'",
     "SELECT count(DISTINCT t) FROM (SELECT now() AS t FROM a UNION ALL SELECT now() FROM c)",
