@@ -34,6 +34,7 @@ from .operators import (
     Node,
     Query,
     Reference,
+    SetOperation,
     Unnest,
     filtered,
     join_key,
@@ -56,7 +57,12 @@ def decorrelate(query: Query) -> Query:
 
 def _inlined(query: Query) -> Query:
     def references(node: Node) -> list[str]:
-        return [one.name for one in node.walk() if isinstance(one, Reference)]
+        if isinstance(node, Reference):
+            return [node.name]
+        found = [name for below in node.inputs for name in references(below)]
+        if isinstance(node, SetOperation) and node.recursion:
+            found += references(node.inputs[1])  # Each step reads them again.
+        return found
 
     def inline(node: Node) -> Node:
         if isinstance(node, Reference) and reads[node.name] == 1:

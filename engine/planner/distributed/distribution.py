@@ -34,6 +34,7 @@ from .operators import (
     Sort,
     Source,
     Unary,
+    UnsupportedError,
     Window,
 )
 from .placement import COORDINATOR, Kind, Placed, Placement, Planning, Scheme, at_own_place, exchange
@@ -225,6 +226,9 @@ class Distribution:
         is_replicated = all(one.placement.kind is Kind.REPLICATED for one in moved) and node.is_union_all
         is_fixed = any(one.placement.is_fixed for one in moved)
         if node.recursion:
+            once = (one for moving in moved[1].exchanges for one in moving.walk())
+            if any(one.traits & Trait.VOLATILE for one in once):
+                raise UnsupportedError("each step of a recursive CTE needs new random values from the groups")
             working = (one for one in node.walk() if isinstance(one, Source) and one.site is Site.RECURSION)
             own = all(node.name in sql_of(one.relation, str) for one in working)
             is_fixed = is_fixed and (not own or places == (COORDINATOR,))

@@ -150,6 +150,8 @@ SETS = [
     "WITH t AS (FROM h) SELECT count(*) FROM a WHERE k IN (SELECT k FROM t) AND x IN (SELECT x FROM t)",
     "WITH t AS (SELECT 1 AS k) SELECT count(*) FROM a, t p, t q WHERE a.k = p.k + q.k",
     "WITH RECURSIVE t(n) AS (SELECT min(k) FROM a UNION SELECT k FROM t JOIN c ON c.x = n) FROM t JOIN b ON k = n",
+    "WITH RECURSIVE u AS MATERIALIZED (SELECT random() AS v), t(n, v) AS"
+    " (SELECT 0, NULL::DOUBLE UNION ALL SELECT n + 1, u.v FROM t, u WHERE n < 4) SELECT count(DISTINCT v) FROM t, a",
     "WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t WHERE n < 9) SELECT s FROM t JOIN a ON k = n",
 ]
 ALL = [*BLOCKS, *AGGREGATES, *WINDOWS, *JOINS, *SUBQUERIES, *SETS]

@@ -80,6 +80,13 @@ def test_two_samples_of_one_table_are_drawn_separately(both: Both) -> None:
     assert len(both.session.context.execution.plan.moves()) == 2
 
 
+def test_each_step_of_a_recursion_has_its_own_random_values(both: Both) -> None:
+    step = "SELECT n + 1, u.v FROM t, (SELECT uuid() AS v FROM a WHERE k < 9) u WHERE n < 2"
+    both.check(
+        f"WITH RECURSIVE t(n, v) AS (SELECT 0, uuid() UNION ALL {step}) SELECT count(DISTINCT v) FROM t"
+    )
+
+
 def test_a_wide_pivot_is_answered_without_exporting_its_plan(both: Both) -> None:
     both.check("PIVOT a ON d, s USING count(*) GROUP BY x")
     assert "PIVOT has more than" in both.session.context.execution.plan.reason
