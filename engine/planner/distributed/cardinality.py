@@ -82,6 +82,8 @@ class Estimator:
         wanted = frozenset(uncast(one) for one in expressions if one.columns)
         if not wanted:
             return 1.0
+        if any(one.traits & Trait.SWOLLEN for one in wanted):
+            return self.rows(node)
         if (node, wanted) not in self._distinct:
             self._distinct[node, wanted] = max(1.0, self._combinations(node, wanted))
         return self._distinct[node, wanted]
@@ -204,7 +206,7 @@ def _on_table(node: Filter) -> tuple[Scan, str] | None:
     """The table that a filter is applied to, and its condition as SQL; None if it is applied to anything else."""
     below = node.child
     condition: Expr = connect("AND", node.conditions)
-    while isinstance(below, Extend):
+    while isinstance(below, Extend) and not condition.traits & Trait.SWOLLEN:
         condition = substitute(condition, below.values)
         below = below.child
     if not isinstance(below, Scan) or condition.traits & Trait.VOLATILE:

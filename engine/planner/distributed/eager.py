@@ -68,6 +68,8 @@ def eager_of(planning: Planning, node: Aggregate) -> Eager | None:
         values = {column: substitute(value, below.values) for column, value in values.items()} | dict(
             below.values
         )
+        if any(value.traits for value in values.values()):
+            return None
         below = below.child
     if not isinstance(below, Join) or not is_inner_join(below) or node.traits:
         return None

@@ -22,6 +22,8 @@ class Trait(IntFlag):
     """It needs the coordinator's session, as `nextval` does."""
     FALLIBLE = 4
     """It fails on some values, which a subquery's filter may be there to exclude."""
+    SWOLLEN = 8
+    """Substitution has made it large. Each further subquery that it enters could multiply its size."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -38,6 +40,7 @@ class Column:
     sample: str = ""
 
     traits = Trait.NONE
+    size = 1
 
     def __hash__(self) -> int:
         return self.number  # Sets of columns then iterate in the same order in every process.
@@ -53,7 +56,7 @@ class Term:
     """SQL text with subexpressions in it.
 
     op: the operator, `CAST`, `literal`, a function's name, or empty if planning does not look inside. type: empty if
-    the text does not tell it. columns, traits: of the whole expression.
+    the text does not tell it. columns, traits: of the whole expression. size: its terms and columns.
     """
 
     op: str
@@ -62,6 +65,7 @@ class Term:
     collation: str
     columns: frozenset[Column]
     traits: Trait
+    size: int
 
     @property
     def arguments(self) -> list[Expr]:
@@ -87,6 +91,8 @@ _WIDTHS = (
     (re.compile(r"U?BIGINT|DOUBLE|TIME.*"), 8),
 )
 _TEXT_BYTES = 20
+_MOST_GROWTH = 2000
+"""The terms that one substitution may add to an expression before it counts as swollen."""
 
 
 class Columns:
@@ -112,13 +118,15 @@ def term(
 ) -> Term:
     """An expression of these pieces. traits: its own, beside those of its subexpressions."""
     columns: frozenset[Column] = frozenset()
+    size = 1
     for piece in pieces:
         if not isinstance(piece, str):
             columns |= piece.columns
+            size += piece.size
             traits = traits | piece.traits if piece.traits else traits
     if op == "TRY" and not any(map(_calls_error, pieces)):
         traits &= ~Trait.FALLIBLE
-    return Term(op, pieces, sql_type, collation, columns, traits)
+    return Term(op, pieces, sql_type, collation, columns, traits, size)
 
 
 def _calls_error(piece: str | Expr) -> bool:
@@ -199,13 +207,14 @@ def substitute(expression: Expr, values: Mapping[Column, Expr]) -> Expr:
         return values.get(expression, expression)
     if not any(column in values for column in expression.columns):
         return expression
-    pieces = (piece if isinstance(piece, str) else substitute(piece, values) for piece in expression.pieces)
+    pieces = [piece if isinstance(piece, str) else substitute(piece, values) for piece in expression.pieces]
+    growth = sum(piece.size for piece in pieces if not isinstance(piece, str)) - expression.size
     return term(
         expression.op,
         *pieces,
         sql_type=expression.type,
         collation=expression.collation,
-        traits=expression.traits,
+        traits=expression.traits | Trait.SWOLLEN if growth > _MOST_GROWTH else expression.traits,
     )
 
 

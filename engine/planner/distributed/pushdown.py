@@ -284,7 +284,8 @@ def _is_unique(node: Node, keys: set[Expr]) -> bool:
         case Filter() | Sort():
             return _is_unique(node.child, keys)
         case Extend():
-            return _is_unique(node.child, {uncast(substitute(key, node.values)) for key in keys})
+            values = (uncast(node.values.get(key, key)) for key in keys if isinstance(key, Column))
+            return _is_unique(node.child, set(values))
         case Aggregate():
             return not node.sets and keys >= set(node.keys)
         case Reference():

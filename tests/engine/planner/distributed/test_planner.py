@@ -87,6 +87,14 @@ def test_each_step_of_a_recursion_has_its_own_random_values(both: Both) -> None:
     )
 
 
+def test_expressions_do_not_multiply_through_layers_of_subqueries(both: Both) -> None:
+    layers = "SELECT a.x FROM a JOIN r USING (k)"
+    for number in range(9):
+        layers = f"SELECT CASE WHEN x > {number} THEN x - 1 ELSE x END AS x FROM ({layers})"
+    for sql in (f"FROM ({layers}) WHERE x > 0", f"SELECT sum(x) FROM ({layers})"):
+        assert max(len(one.sql(str)) for one in check(both, sql).all_fragments()) < 50_000
+
+
 def test_a_wide_pivot_is_answered_without_exporting_its_plan(both: Both) -> None:
     both.check("PIVOT a ON d, s USING count(*) GROUP BY x")
     assert "PIVOT has more than" in both.session.context.execution.plan.reason
