@@ -155,7 +155,7 @@ class EtcdCoordination(Coordination):
 
 def _another_cluster() -> ProgrammingError:
     return ProgrammingError(
-        "the keys in etcd belong to another cluster",
+        "the keys in etcd belong to a different cluster",
         sqlstate="22023",
         hint="--etcd and --etcd-prefix must match the values with which this node's cluster was created.",
     )

@@ -148,7 +148,7 @@ ShardLog.check_space = lambda self: None
 error = refused("CHECKPOINT")
 assert "duckraft_s0" in str(error), error
 error = refused("UPDATE t SET v = -1 WHERE k = 1")
-assert "open the database again" in error.hint
+assert "reopen the database" in error.hint
 session.execute("UPDATE t SET v = -1 WHERE k = 1000")  # The other shard has not failed, and its log has room.
 with reopened() as database:
     assert database.session().execute("SELECT count(*) FROM t").fetchall() == [(20001,)]

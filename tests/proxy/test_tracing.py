@@ -81,7 +81,7 @@ def test_spans_are_sent_before_the_server_ends(
     ("name", "value", "told"),
     [
         ("OTEL_TRACES_EXPORTER", "zipkin", "otlp, console or none, not zipkin"),
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "sent by http/protobuf, not grpc"),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "http/protobuf is supported, not grpc"),
         ("OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", "many", "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT"),
     ],
 )

@@ -45,7 +45,7 @@ def test_help_names_the_tour_and_the_exit_codes(capsys: Capture) -> None:
     out = capsys.readouterr().out
     assert cli.run(["help"]) == 0
     assert capsys.readouterr().out == out
-    assert "duckraft tour" in out
+    assert "duckraft tour" in " ".join(out.split())
     assert "3 SQL error" in out
     assert cli.run(["tour", "--help"]) == 0
     assert "--no-pause" in capsys.readouterr().out

@@ -37,7 +37,7 @@ def test_the_error_names_the_bound_that_does_not_ascend() -> None:
 
 
 def test_a_table_needs_a_range() -> None:
-    with pytest.raises(ProgrammingError, match="0 shards"):
+    with pytest.raises(ProgrammingError, match="number of shards 0"):
         RangeStrategy(KEY, (), False)
 
 

@@ -159,7 +159,7 @@ def test_nobody_changes_what_only_describes_the_table(session: Session) -> None:
         "DROP TABLE {}",
         "ALTER TABLE {} ADD COLUMN a INT",
     ):
-        with pytest.raises(ProgrammingError, match="is internal to duckraft"):
+        with pytest.raises(ProgrammingError, match="is a system object"):
             session.execute(statement.format("duckraft_elsewhere.main.t"))
 
 
