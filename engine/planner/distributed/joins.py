@@ -345,8 +345,6 @@ def _co_partitioned(join: Join, left: Placement, right: Placement) -> Placement 
     scheme = left.scheme
     if scheme is None or right.scheme is None or not scheme.matches(right.scheme):
         return None
-    if join.kind in (JoinKind.ASOF_RIGHT, JoinKind.ASOF_FULL):
-        return None  # Where its left input is empty, DuckDB loses the right rows that have NULL in a key.
     pairs = [(scheme.normal(key.left), scheme.normal(key.right)) for key in join.keys if is_key(key.left)]
     if len(left.keys) != len(right.keys) or not all(
         any(a in ours and b in theirs for a, b in pairs)

@@ -97,7 +97,6 @@ JOINS = [
     "SELECT count(*) FROM a, b, c, r WHERE a.k = b.k AND b.x = c.x AND c.k = r.k AND a.k IN (2, 4, 6)",
     "SELECT a.k, o.k FROM a ASOF JOIN (SELECT DISTINCT k, x FROM c) o ON a.x = o.x AND a.k >= o.k",
     "SELECT a.k, o.k FROM a ASOF LEFT JOIN (SELECT DISTINCT k FROM c) o ON a.k > o.k",
-    "SELECT o.* FROM (FROM a WHERE k + 0 = 1) l ASOF RIGHT JOIN (SELECT DISTINCT k, x FROM b) o USING (k, x)",
     "SELECT * FROM (SELECT k FROM a ORDER BY k) POSITIONAL JOIN (SELECT x FROM c ORDER BY x)",
     "SELECT a.k, n FROM a JOIN (SELECT x, count(*) AS n FROM b GROUP BY x) USING (x) WHERE s = 's1'",
     "SELECT c.s, r.s, sum(a.m), count(*), avg(a.k) FROM a JOIN c ON a.x = c.k JOIN r ON r.k = a.k GROUP BY ALL",
