@@ -21,7 +21,7 @@ import pyarrow as pa
 
 from ..errors import OperationalError
 from ..storage.directory import file_error
-from ..storage.rows import packed, parts, unpacked, without_views
+from ..storage.rows import empty_batch, packed, parts, unpacked, without_views
 
 _IN_MEMORY_BYTES = 8 << 20
 _FAILED = "could not buffer rows for a join on other nodes"
@@ -42,7 +42,7 @@ class OfferedRows:
 
     def fill(self, schema: pa.Schema, batches: Iterable[tuple[int, pa.RecordBatch]]) -> None:
         """Keep these rows, each batch in the part of its number. Raises errors.Error."""
-        self._empty = packed(without_views(pa.RecordBatch.from_pylist([], schema)))
+        self._empty = packed(without_views(empty_batch(schema)))
         for part, batch in batches:
             for rows in parts(without_views(batch)):
                 piece = packed(rows)

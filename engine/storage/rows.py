@@ -119,6 +119,13 @@ class _Written(list[Piece]):
     write = list.append
 
 
+def empty_batch(schema: pa.Schema) -> pa.RecordBatch:
+    """A batch without rows. `from_pylist` cannot make one where an extension type is nested."""
+    import pyarrow as pa
+
+    return pa.RecordBatch.from_arrays([pa.nulls(0, field.type) for field in schema], schema=schema)
+
+
 def compact(batch: pa.RecordBatch) -> pa.RecordBatch:
     """The batch without views in its columns: a view takes the buffers of all rows along that it was cut from."""
     import pyarrow as pa

@@ -342,14 +342,12 @@ class JoinKind(StrEnum):
     SINGLE = "JOIN BY (TYPE SINGLE)"
     ASOF_INNER = "ASOF INNER JOIN"
     ASOF_LEFT = "ASOF LEFT JOIN"
-    ASOF_RIGHT = "ASOF RIGHT JOIN"
-    ASOF_FULL = "ASOF FULL JOIN"
     POSITIONAL = "POSITIONAL JOIN"
 
     @property
     def is_left_driven(self) -> bool:
         """Whether what it makes of a row of its left input does not depend on the other rows of that input."""
-        return self not in (JoinKind.FULL, JoinKind.ASOF_RIGHT, JoinKind.ASOF_FULL, JoinKind.POSITIONAL)
+        return self not in (JoinKind.FULL, JoinKind.POSITIONAL)
 
     @property
     def only_tests(self) -> bool:

@@ -19,7 +19,7 @@ from ....gateway.recording import work
 from ....planner.plan import MoveKind
 from ....sql.parameters import parameters_in
 from ....storage import duck, interruption
-from ....storage.rows import HANDED_IN, parts, without_views
+from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ...changing.staged import arrow_moves
 from ...reading.forms import form_of
@@ -167,10 +167,8 @@ class MovedRows:
 
     def _batches(self, sql: str) -> Iterator[pa.RecordBatch]:
         """One at least: there is a table even if there are no rows."""
-        import pyarrow as pa
-
         connection, parameters = self._context.connections.gateway, parameters_in(sql, self._parameters)
-        none = pa.RecordBatch.from_pylist([], duck.arrow_schema(connection, sql, parameters))
+        none = empty_batch(duck.arrow_schema(connection, sql, parameters))
         return chain([none], duck.arrow_stream(connection, sql, parameters, _BATCH_ROWS))
 
     def _leaving(self, move: Move, columns: Sequence[Column], shard: int) -> str:

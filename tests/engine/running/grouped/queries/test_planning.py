@@ -91,3 +91,20 @@ def test_intervals_are_checked_before_they_leave_a_group(events: Both) -> None:
     check(events, "SELECT max(took) FROM events")
     with pytest.raises(Error, match="292 years"):
         events.session.execute("SELECT id, to_hours(3000000 + id) FROM events").fetchall()
+
+
+def test_nested_booleans_and_uuids_are_shuffled(events: Both) -> None:
+    value = "{'odd': id % 2 = 1, 'ids': [CAST(md5(kind) AS UUID)]}"
+    sql = f"SELECT count(*), max(n) FROM (SELECT {value} AS v, count(*) AS n FROM events GROUP BY v)"
+    plans = []
+    for seed in range(6):
+        with misestimated(seed):
+            plans.append(check(events, sql))
+    assert any(plan.moves() for plan in plans)
+
+
+def test_a_right_asof_join_keeps_rows_with_null_keys(events: Both) -> None:
+    right = "SELECT nullif(id % 7, 3) AS id, kind FROM events WHERE id < 50"
+    events.check(
+        f"SELECT o.* FROM (FROM events WHERE id + 0 = 1) l ASOF RIGHT JOIN ({right}) o USING (kind, id)"
+    )
