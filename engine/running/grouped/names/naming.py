@@ -40,7 +40,7 @@ _UPKEEP = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE", "CHECKPO
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
 
-class _KnownReads(dict[Hashable, Iterator, Sequence[GroupedTable]]):
+class _KnownReads(dict[Hashable, Sequence[GroupedTable]]):
     """What `read_by_change` has found in a database, by the shape of the text and all else that it depends on."""
 
     def __init__(self, _gateway: Gateway) -> None:
