@@ -148,8 +148,11 @@ class SessionSnapshots:
     def on_shard(self, number: int) -> duck.Connection:
         """The connection on which a query that needs only this shard sees what the transaction may see."""
         self.start_statement((number,))
+        transaction = self._explicit
         invariant(
-            self._held != [self._connections.gateway], "a snapshot of the gateway is read at the gateway"
+            self._held != [self._connections.gateway]
+            or (transaction is not None and number in transaction.writers),
+            "a snapshot of the gateway is read at the gateway",
         )
         return self._connections.shard(number)
 

@@ -77,7 +77,7 @@ def test_it_can_be_started_by_a_file_alone(tmp_path: Path) -> None:
         (
             ["--name", "n1", "--data", "{folder}/n1", "--join", "127.0.0.1:1"],
             exit_codes.NO_DATABASE,
-            '/secret" does not exist',
+            '/secret\\" does not exist',
         ),
     ],
 )
