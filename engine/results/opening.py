@@ -134,7 +134,7 @@ class Opening:
         if not is_sure and draws(self._sql):
             return False  # Asking for the columns would draw values that nobody gets.
         duck.abandon(self._connection)
-        if wants is plainly and not self._parameters:
+        if isinstance(wants, Always) and wants.is_plain and not self._parameters:
             from .arrow import open_plain_rows
 
             self._columns, self._arrow = open_plain_rows(self._connection, self._sql, self._failure)
