@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.planner.explain import TIERS
+from duckraft.engine.planner.tier import Tier
+
 from .messages import visible
 
 if TYPE_CHECKING:
@@ -16,12 +19,6 @@ if TYPE_CHECKING:
 
 Values = dict[str, Any]
 
-_TITLES = {
-    "local": "runs on the gateway only",
-    "route": "routed unchanged to a single shard",
-    "split": "fragments on the shards, merged at the gateway",
-    "gather": "the statement runs at the gateway over fragments",
-}
 _COLOURS = {"local": "cyan", "route": "green", "split": "blue", "gather": "yellow", "change": "magenta"}
 
 _BAR_CHARS = 12
@@ -147,7 +144,7 @@ def _table_line(table: Values) -> RenderableType:
 def _titled(values: Values) -> str:
     if values["tier"] == "change":
         return "" if values["tables"] else ": no sharded table is involved"
-    return f": {_TITLES[values['tier']]}"
+    return TIERS[Tier(values["tier"])].removeprefix(values["tier"].capitalize())
 
 
 def _cost(part: Values) -> str:

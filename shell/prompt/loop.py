@@ -82,7 +82,7 @@ class Prompt:
         begun, shell.next_input = shell.next_input, ""
         text = self._editor.read(prompt, begun, self._is_shown)
         if not self._interrupts.run(lambda: self._run(text)):
-            shell.output.notice("Cancelled.")
+            shell.output.notice("Canceled.")
 
     def _is_shown(self) -> None:
         """The prompt is on the screen, and keys are for it from now on."""
@@ -168,4 +168,4 @@ def run_input(shell: Interpreter, text: str) -> None:
     except StopScript:
         pass
     except KeyboardInterrupt:
-        shell.output.notice("Cancelled.")
+        shell.output.notice("Canceled.")

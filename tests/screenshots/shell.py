@@ -99,7 +99,7 @@ def _progress(node: Node, folder: Path) -> None:
         terminal.wait_until(lambda: terminal.text.count(" MB") == 4, "what four shards have sent")
         _keep(terminal, "progress")
         terminal.send(CTRL_C)
-        terminal.wait_for("Cancelled.")
+        terminal.wait_for("Canceled.")
 
 
 def _tour(folder: Path) -> None:

@@ -78,7 +78,7 @@ def test_a_load_is_watched_and_cancelled_in_a_terminal(tmp_path: Path) -> None:
         terminal.send(f"CREATE TABLE t (a BIGINT) SHARD BY HASH (a); {_ENDLESS}{ENTER}")
         terminal.wait_for("local: shard 0 ")
         terminal.send(CTRL_C)
-        terminal.wait_for("Cancelled.")
+        terminal.wait_for("Canceled.")
         assert "local: shard" not in terminal.text
         assert "Ctrl-C cancels" not in terminal.text
 

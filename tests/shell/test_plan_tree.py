@@ -36,7 +36,7 @@ def _drawn(session: Session, sql: str, width_chars: int = 100, colour: bool = Fa
 def test_a_split_plan_is_a_tree_with_a_table_of_shards(session: Session) -> None:
     text = _drawn(session, f"EXPLAIN ANALYZE {_SPLIT}")
     lines = text.splitlines()
-    assert lines[0] == "Split: fragments on the shards, merged at the gateway"
+    assert lines[0] == "Split: fragments run on the shards and are merged at the gateway"
     assert "└── fragment_1 on shards 0, 1" in text
     assert "sales: all 2 shards (no condition on the shard key (id))" in text
     assert any(line.split()[-5:] == ["bytes", "rows", "scanned", "ms", "of", "work"][-5:] for line in lines)
@@ -65,9 +65,9 @@ def test_colours_are_only_for_those_who_want_them(session: Session) -> None:
     [
         (
             "EXPLAIN SELECT * FROM sales WHERE id = 5",
-            ["Route: routed unchanged to a single shard", "sales: shard", "(id = 5)"],
+            ["Route: the statement runs unchanged on one shard", "sales: shard", "(id = 5)"],
         ),
-        ("EXPLAIN SELECT 1", ["Local: runs on the gateway only", "SELECT 1"]),
+        ("EXPLAIN SELECT 1", ["Local: the statement runs on the gateway only", "SELECT 1"]),
         ("EXPLAIN SELECT row_number() OVER () FROM sales", ["Gather: ", "fragment_1 on shards 0, 1"]),
         ("EXPLAIN ANALYZE UPDATE sales SET amount = 1", ["UPDATE", "total: 1,000 rows in", "ms of work"]),
         ("EXPLAIN DELETE FROM sales", ["DELETE", "sales: all 2 shards"]),
@@ -115,7 +115,7 @@ def test_in_a_terminal_a_plan_is_drawn_unless_another_format_was_chosen(
         shell = Interpreter(database, settings, Output(settings), None)
         shell.run_text("EXPLAIN SELECT 1; EXPLAIN (FORMAT json) SELECT 1;")
         drawn, _, others = capsys.readouterr().out.partition("{")
-        assert drawn.startswith("Local: runs on the gateway only\n├── why: ")
+        assert drawn.startswith("Local: the statement runs on the gateway only\n├── why: ")
         assert '"tier": "local"' in others
         settings.format = "csv"
         shell.run_text("EXPLAIN SELECT 1;")

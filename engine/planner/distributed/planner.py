@@ -36,4 +36,4 @@ def plan_bound(
         estimator = distribution.planning.estimator if with_estimates else None
         return cut(distributed, environment, catalog_version, estimator)
     except RecursionError:
-        raise UnsupportedError("the query nests too deep") from None
+        raise UnsupportedError("the query is nested too deeply") from None

@@ -80,7 +80,7 @@ def test_ctrl_c_cancels_what_runs_and_keeps_the_session(terminal: Terminal) -> N
     terminal.send(f"select sum(a.range * b.range) from range(10000000) a, range(1000000) b;{ENTER}")
     terminal.wait_for("\nit begins")
     terminal.send(CTRL_C)
-    terminal.wait_for("Cancelled.")
+    terminal.wait_for("Canceled.")
     terminal.send(f"rollback;{ENTER}")
     terminal.wait_for_end("ROLLBACK\nduckraft>")
 
@@ -92,7 +92,7 @@ def test_many_ctrl_cs_do_not_end_the_shell(terminal: Terminal) -> None:
     terminal.wait_for("\nit begins")
     for _ in range(200):
         terminal.send(CTRL_C)
-    # No more than that: with each of them the terminal may drop what was just written, be it `Cancelled.` or a newline.
+    # No more than that: with each of them the terminal may drop what was just written, be it `Canceled.` or a newline.
     terminal.wait_for_end("duckraft>")
     terminal.send(f"select 6 * 7;{ENTER}")
     terminal.wait_for_end("\n42\nduckraft>")

@@ -98,7 +98,7 @@ def test_a_cancelled_statement_comes_back_to_the_prompt(
 
     monkeypatch.setattr(shell, "run_text", cancelled)
     loop.run_input(shell, "select 1;")
-    assert capsys.readouterr().err == "Cancelled.\n"
+    assert capsys.readouterr().err == "Canceled.\n"
 
 
 def test_the_greeting_tells_where_the_data_goes(shell: Interpreter) -> None:
