@@ -17,11 +17,11 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.sql.lexer import Kind, Lexeme, read_lexemes
 
 _PLAIN = re.compile(
-    r"""(?:[ \t\n\r0-9(),=*+<>%:!?|&~^@\#\[\]{}.]+|-(?!-)|/(?!\*)|[A-Za-z_][A-Za-z0-9_]*+(?![^\0-\#%&(-\x7f]))++"""
+    r"""(?>[ \t\n\r0-9(),=*+<>%:!?|&~^@\#\[\]{}.]+|-(?!-)|/(?!\*)|[A-Za-z_][A-Za-z0-9_]*+(?![^\0-\#%&(-\x7f]))++"""
 )
 """What neither ends a statement nor begins a quote, a comment or a command. A word before a quote may belong to it."""
 
-_COMMAND_LINE = re.compile(r"""(?:'[^'\n]*'|"[^"\n]*"|[^\r\n])*+""")
+_COMMAND_LINE = re.compile(r"""(?>'[^'\n]*'|"[^"\n]*"|[^\r\n])*+""")
 """A command up to the end of its line. A carriage return may stand in its quotes."""
 _DOT_COMMAND = re.compile(r"\.[a-z]")
 _CONDITION = re.compile(r"\\(if|endif)\b")

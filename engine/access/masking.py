@@ -43,8 +43,8 @@ _SIGNS = tuple(
         ("conf", r"set\w*conf\w*\W*\(|conf\w*\s*:?=>?\s*\{"),
         (";", r";\s*[^\s;]"),
         # Each stops at the next comment opener, or a run of openers would take quadratic time.
-        ("--", r"--(?:(?!--)\W)*+(?:set|alter|create|attach|copy|call|pragma)\b"),
-        ("/*", r"/\*(?:(?!/\*)\W)*+(?:set|alter|create|attach|copy|call|pragma)\b"),
+        ("--", r"--(?>(?!--)\W)*+(?:set|alter|create|attach|copy|call|pragma)\b"),
+        ("/*", r"/\*(?>(?!/\*)\W)*+(?:set|alter|create|attach|copy|call|pragma)\b"),
         ("set", r"\bset\W+(?:global|cluster|session|local|variable|persist\w*)\W+\w"),
         ("alter", r"\balter\W+(?:system|user|role|group)\b"),
         ("create", r"\bcreate\W+(?:\w+\W+){0,3}(?:user|role|group|secret)\b"),

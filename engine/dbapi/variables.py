@@ -23,7 +23,7 @@ from ..sql.target import name_of_target
 
 _BEFORE_TABLES = ("from", "using", "table", "pivot", "desc", "summarize", "show", "copy")
 _PLAIN_ROWS = re.compile(
-    r"(?i)(?P<head>\s*insert\s[^']*?\bvalues\b)(?:[\s\d.,+()?$;-]++(?<!--)|'[^'\\]*+'|null|true|false)*+"
+    r"(?i)(?P<head>\s*insert\s[^']*?\bvalues\b)(?>[\s\d.,+()?$;-]++(?<!--)|'[^'\\]*+'|null|true|false)*+"
 )
 _NAME = re.compile(r"[^\W\d]\w*")
 _SHORT_CHARACTERS = 1024

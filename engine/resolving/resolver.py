@@ -36,7 +36,7 @@ from .targets import Head, head_of
 
 _ROWS = re.compile(
     r"""(?isx) \s*insert\s [^'(]*? (?:\([^'()]*+\)\s*)? (?<![\w"]) values\s*+
-        (?: \( (?:[\s\d.,+-]++ (?<!--) | '[^'\\]*+' | \$\d++ | \? | null | true | false)*+ \) [\s,;]*+ )++"""
+        (?> \( (?>[\s\d.,+-]++ (?<!--) | '[^'\\]*+' | \$\d++ | \? | null | true | false)*+ \) [\s,;]*+ )++"""
 )
 _REMEMBERED = 256
 _LONG = 4096

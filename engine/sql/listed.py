@@ -20,7 +20,7 @@ _VALUES = regex(rf"\bVALUES{_BLANK}(?=\()", re.IGNORECASE)
 _LONGEST_HEAD = 65_536
 LONG = 8_192
 """Characters. Below it a parser is as fast."""
-_STRING = r"'([^']*+(?:''[^']*+)*+)'"
+_STRING = r"'([^']*+(?>''[^']*+)*+)'"
 _LITERALS = {
     "TINYINT": r"(-?(?:1[01][0-9]|[0-9]{1,2}))",
     "SMALLINT": r"(-?[0-2]?[0-9]{1,4})",
@@ -34,7 +34,7 @@ _TEXTS = frozenset({"VARCHAR", "DATE", "TIME", "TIMESTAMP", "TIMESTAMP WITH TIME
 _DECIMAL = regex(r"DECIMAL\(([0-9]+),([0-9]+)\)")
 
 _NAME = r'(?:[^\W\d]\w*+|"[^"]++")'
-_TEXT = r"'[^'\\]*+(?:''[^'\\]*+)*+'"
+_TEXT = r"'[^'\\]*+(?>''[^'\\]*+)*+'"
 """Without a backslash, which could be that of bytes."""
 _WORD = r"(?i:null|true|false)"
 
@@ -42,16 +42,16 @@ _WORD = r"(?i:null|true|false)"
 def _insert_of(value: str) -> re.Pattern[str]:
     """An INSERT up to the end of its rows of such values. Groups: what stands before them, and the first of them."""
     name = rf"{_NAME}(?:\.{_NAME}){{0,2}}+"
-    columns = rf"(?:\({_BLANK}{_NAME}(?:{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+"
-    row = rf"\({_BLANK}{value}(?:{_BLANK},{_BLANK}{value})*+{_BLANK}\)"
+    columns = rf"(?>\({_BLANK}{_NAME}(?>{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+"
+    row = rf"\({_BLANK}{value}(?>{_BLANK},{_BLANK}{value})*+{_BLANK}\)"
     return regex(
         rf"({_BLANK}(?i:INSERT[ \t\r\n]++INTO)[ \t\r\n]++{name}{_BLANK}{columns}(?i:VALUES){_BLANK})"
-        rf"({row})(?:{_BLANK},{_BLANK}{row})*+"
+        rf"({row})(?>{_BLANK},{_BLANK}{row})*+"
     )
 
 
-_OF_LITERALS = _insert_of(rf"(?:{_TEXT}|-?[0-9]++(?:\.[0-9]++)?+|{_WORD})")
-_OF_CONSTANTS = _insert_of(rf"(?:{_TEXT}|[-+]?[\d.]++(?:[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)")
+_OF_LITERALS = _insert_of(rf"(?:{_TEXT}|-?[0-9]++(?>\.[0-9]++)?+|{_WORD})")
+_OF_CONSTANTS = _insert_of(rf"(?:{_TEXT}|[-+]?[\d.]++(?>[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +114,7 @@ def _patterns(types: tuple[str, ...]) -> tuple[re.Pattern[str], re.Pattern[str]]
     values = f"{_BLANK},{_BLANK}".join(f"(?:{literal}|{_NULL})" for literal in literals)
     row = rf"\({_BLANK}{values}{_BLANK}\)"
     whole = re.sub(r"(?<!\\)\((?!\?)", "(?:", row)
-    return re.compile(row), re.compile(rf"{whole}(?:{_BLANK},{_BLANK}{whole})*+{_BLANK};?{_BLANK}")
+    return re.compile(row), re.compile(rf"{whole}(?>{_BLANK},{_BLANK}{whole})*+{_BLANK};?{_BLANK}")
 
 
 def _literal(type_: str) -> str | None:

@@ -14,7 +14,7 @@ from ..lazy import dataclass
 from .lexer import Kind, scan
 from .remembering import by_text
 
-_ONE = re.compile(r"""(?:[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
+_ONE = re.compile(r"""(?>[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
 """Most texts of one statement: they are told without lexemes, of which a long INSERT has many."""
 
 

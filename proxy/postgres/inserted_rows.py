@@ -29,12 +29,12 @@ _BLANK = r"[ \t\r\n]*+"
 _NAME = r'(?:[^\W\d]\w*+|"[^"]++")'
 _HEAD = re.compile(
     rf"{_BLANK}INSERT\s++INTO\s++{_NAME}(?:\.{_NAME}){{0,2}}+{_BLANK}"
-    rf"(?:\({_BLANK}{_NAME}(?:{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+VALUES{_BLANK}\(",
+    rf"(?>\({_BLANK}{_NAME}(?>{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+VALUES{_BLANK}\(",
     re.IGNORECASE,
 )
 _CELL = re.compile(
-    rf"{_BLANK}('[^']*+(?:''[^']*+)*+'|E'(?:[^'\\]++|''|\\\\)*+'|\$[1-9][0-9]{{0,4}}+|-?[0-9][0-9.]*+(?:e[-+]?[0-9]++)?+"
-    rf"|null|true|false)(?:::([a-z0-9 ]++))?+{_BLANK}(,|\){_BLANK}(?:,{_BLANK}\(|;?{_BLANK}\Z))",
+    rf"{_BLANK}('[^']*+(?>''[^']*+)*+'|E'(?>[^'\\]++|''|\\\\)*+'|\$[1-9][0-9]{{0,4}}+|-?[0-9][0-9.]*+(?>e[-+]?[0-9]++)?+"
+    rf"|null|true|false)(?>::([a-z0-9 ]++))?+{_BLANK}(,|\){_BLANK}(?:,{_BLANK}\(|;?{_BLANK}\Z))",
     re.IGNORECASE,
 )
 """A value, the type to which it is cast, and what parts it from the next one."""

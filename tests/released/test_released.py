@@ -34,7 +34,8 @@ from tests.engine.running.grouped.in_process import InProcess
 
 def unpack(name: str, folder: Path) -> None:
     with tarfile.open(Path(__file__).with_name(f"{name}.tar.xz")) as packed:
-        packed.extractall(folder, filter="data")
+        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # From Python 3.11.4 on.
+        packed.extractall(folder)
 
 
 def format_of(database: Path) -> int:

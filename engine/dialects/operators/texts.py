@@ -25,7 +25,7 @@ _REGEX_STEPS = (
     (r"\[:lower:\]", r"\\p{Ll}"),
 )
 """Substitutions that make a regular expression of PostgreSQL mean the same to RE2, whose classes are ASCII only."""
-_ANY_CHARACTER = re.compile(rf"(?:{_BRACKET}|\\.|[^.\\\[])*+[.]", re.DOTALL)
+_ANY_CHARACTER = re.compile(rf"(?>{_BRACKET}|\\.|[^.\\\[])*+[.]", re.DOTALL)
 _WORD = re.compile(r"[^-\d\[{].*", re.DOTALL)
 """A text that is not that of a JSON number, array or object."""
 

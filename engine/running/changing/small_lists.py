@@ -26,9 +26,9 @@ from .pinned import MOST_KEYS, lock_order
 from .plain_rows import PlainTarget, PlainTargets
 
 _VALUE = r"(?:-?0|'\?'|\?|\$\d++|(?i:null))"
-_ROW = rf"\(\s*+{_VALUE}(?:\s*+,\s*+{_VALUE})*+\s*+\)"
+_ROW = rf"\(\s*+{_VALUE}(?>\s*+,\s*+{_VALUE})*+\s*+\)"
 _LIST = re.compile(
-    rf"(\s*+INSERT\s++INTO\s++[^\s()]++\s*+(?:\([^()]*+\)\s*+)?+VALUES)\s*+({_ROW}(?:\s*+,\s*+{_ROW})++)\s*+;?+\s*+",
+    rf"(\s*+INSERT\s++INTO\s++[^\s()]++\s*+(?>\([^()]*+\)\s*+)?+VALUES)\s*+({_ROW}(?>\s*+,\s*+{_ROW})++)\s*+;?+\s*+",
     re.IGNORECASE,
 )
 _TOKEN = re.compile(rf"\(|{_VALUE}")

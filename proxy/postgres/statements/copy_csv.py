@@ -26,7 +26,7 @@ class CsvReader(LineReader):
         quote, escape, delimiter = (re.escape(one) for one in (self._quote, self._escape, self._delimiter))
         doubled = escape + b"[" + quote + escape + b"]"
         lone = b"" if escape == quote else b"|" + escape + b"(?!" + quote + b")"
-        inside = b"(?:" + doubled + b"|[^" + quote + escape + b"]++" + lone + b")*+"
+        inside = b"(?>" + doubled + b"|[^" + quote + escape + b"]++" + lone + b")*+"
         self._doubled = re.compile(escape + b"([" + quote + escape + b"])")
         self._quoted = re.compile(quote + b"(" + inside + b")" + quote, re.DOTALL)
         self._piece = re.compile(

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 _ESCAPE = re.compile(rb"\\(?:x([0-9A-Fa-f]{1,2})|([0-7]{1,3})|(.)|$)", re.DOTALL)
-_ENDED = re.compile(rb"((?:[^\\]++|\\[^.])*+)\\\.(.*)", re.DOTALL)
+_ENDED = re.compile(rb"((?>[^\\]++|\\[^.])*+)\\\.(.*)", re.DOTALL)
 _CONTROLS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
 
 
@@ -23,8 +23,8 @@ class TextReader(LineReader):
     def __init__(self, table: str, columns: Sequence[str], options: CopyOptions) -> None:
         super().__init__(table, columns, options)
         delimiter = re.escape(self._delimiter)
-        self._field = re.compile(rb"(?:[^\\" + delimiter + rb"]++|\\.?)*+", re.DOTALL)
-        self._raw_line = re.compile(rb"(?:[^\\\r\n]++|\\.|\\$)*+", re.DOTALL)
+        self._field = re.compile(rb"(?>[^\\" + delimiter + rb"]++|\\.?)*+", re.DOTALL)
+        self._raw_line = re.compile(rb"(?>[^\\\r\n]++|\\.|\\$)*+", re.DOTALL)
 
     def cut(self, block: bytes) -> int:
         """Behind the last newline that has no backslash of its own before it."""
