@@ -4,12 +4,16 @@
     @pytest.mark.quick             # an exception in a slow file or folder
     @pytest.mark.quick_cases(3)    # a large matrix: three fixed cases are quick, the others slow
 
+`--sample N` thins out the large matrices of the slow tier, with other cases for each `--randomly-seed`.
+
 Promises: every test is in exactly one tier, and a test of the quick tier fails if it asks for an external program.
+A sample has every test function, and every case with real clients, with a cluster or on distributed tables.
 """
 
 from __future__ import annotations
 
 import os
+import random
 import shutil
 import zlib
 from collections import defaultdict
@@ -18,10 +22,13 @@ from collections.abc import Iterator
 import pytest
 
 from tests.clients import programs
+from tests.configurations.deployment import Configuration
 
 QUICK, SLOW, ALL = "quick", "slow", "all"
 
 SLOW_FOLDERS = ("tests/clients/", "tests/cluster/")
+
+_FEWEST_SAMPLED = 2
 
 _MEMORY, _ROOM_BYTES = "/dev/shm", 4 << 30
 
@@ -31,6 +38,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--tier",
         choices=(QUICK, SLOW, ALL),
         help="default: quick; all with --configuration, when rewriting, or for tests named as FILE::TEST",
+    )
+    parser.addoption(
+        "--sample", type=int, default=1, metavar="N", help="run one in N cases of each slow matrix"
     )
 
 
@@ -52,7 +62,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_report_header(config: pytest.Config) -> str:
-    return f"tier: {selected_tier(config)} (--tier {QUICK}, {SLOW} or {ALL})"
+    one_in = config.getoption("--sample")
+    sample = f"; one in {one_in} cases of each slow matrix" if one_in > 1 else ""
+    return f"tier: {selected_tier(config)} (--tier {QUICK}, {SLOW} or {ALL}){sample}"
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -70,6 +82,25 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if (tier := selected_tier(config)) != ALL:
         config.hook.pytest_deselected(items=[item for item in items if is_slow(item) != (tier == SLOW)])
         items[:] = [item for item in items if is_slow(item) == (tier == SLOW)]
+    if (one_in := config.getoption("--sample")) > 1:
+        omitted = outside_sample(items, one_in, config.getoption("randomly_seed", 0))
+        config.hook.pytest_deselected(items=list(omitted))
+        items[:] = [item for item in items if item not in omitted]
+
+
+def outside_sample(items: list[pytest.Item], one_in: int, seed: int) -> set[pytest.Item]:
+    """The cases that a sample omits. Every worker finds the same ones."""
+    matrices: dict[str, list[pytest.Item]] = defaultdict(list)
+    for item in sorted(items, key=lambda item: item.nodeid):
+        parameters = item.callspec.params if hasattr(item, "callspec") else {}
+        is_distributed = parameters.get("configuration") is Configuration.DISTRIBUTED
+        if is_slow(item) and not is_distributed and not item.nodeid.startswith(SLOW_FOLDERS):
+            matrices[item.nodeid.partition("[")[0]].append(item)
+    omitted = set()
+    for name, cases in matrices.items():
+        random.Random(f"{seed} {name}").shuffle(cases)
+        omitted.update(cases[max(_FEWEST_SAMPLED, len(cases) // one_in) :])
+    return omitted
 
 
 def is_slow(item: pytest.Item) -> bool:
