@@ -71,3 +71,11 @@ def test_each_test_is_in_one_tier_and_only_slow_ones_get_programs(tmp_path: Path
         "PASSED",
     )
     assert outcomes(tmp_path, "test_suite.py::test_marked") == {"test_marked": "PASSED"}
+
+
+@pytest.mark.slow
+def test_a_sample_omits_only_cases_of_slow_matrices(tmp_path: Path) -> None:
+    omitted = outcomes(tmp_path, "--tier=all").keys() - outcomes(tmp_path, "--tier=all", "--sample=4").keys()
+    (case,) = omitted  # Two of its three slow cases stay.
+    assert case.startswith("test_matrix[")
+    assert case in outcomes(tmp_path, "--tier=slow")
