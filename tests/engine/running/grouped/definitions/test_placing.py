@@ -76,6 +76,7 @@ def test_nodes_without_a_group_get_one(session: Session) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.timed  # A group that a slow machine keeps busy is avoided.
 def test_tables_are_spread_where_a_shard_is_kept_by_some_nodes_only(home: Database, session: Session) -> None:
     session.execute("SET CLUSTER replicas = 2")
     assert placed(session, "SHARD BY HASH (id)") == ()
