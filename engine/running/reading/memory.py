@@ -192,7 +192,7 @@ class _Room:
         except Error as error:
             if error.sqlstate.startswith("57"):  # It was cancelled.
                 raise
-            kept = 0  # It is wrong, or names what only the session has, such as the rows moved for a fragment.
+            kept = 0  # It is wrong, or names what only the session has, such as moved rows.
         if kept > limit // (2 * _UNDERRATED if is_final else 2):
             return True
         if len(self._fitting) >= _SHAPES:
