@@ -336,7 +336,6 @@ RULES: list[tuple[Rule, list[File]]] = [
 ]
 
 
-@pytest.mark.quick_cases(7)
 @pytest.mark.parametrize(("rule", "files"), [pytest.param(*each, id=each[0].__name__) for each in RULES])
 def test_no_file_breaks_the_rule(rule: Rule, files: list[File]) -> None:
     assert files

@@ -7,7 +7,7 @@
 `--sample N` thins out the large matrices of the slow tier, with other cases for each `--randomly-seed`.
 
 Promises: every test is in exactly one tier, and a test of the quick tier fails if it asks for an external program.
-A sample has every test function, and every case with real clients, with a cluster or on distributed tables.
+A sample has every test function, and every case of `SLOW_FOLDERS` and of the `distributed` configuration.
 """
 
 from __future__ import annotations

@@ -164,8 +164,8 @@ class _Room:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._fitting: set[tuple[str | int, int, int, int]] = set()
-        """Queries that need no funnel, with the limit, the magnitude of what they read and the catalog version."""
+        self._fitting: set[tuple[str | int, int, int]] = set()
+        """Queries that were found to keep little, with the limit and the magnitude of what they read."""
 
     def is_short(
         self, connections: SessionConnections, sql: str, parameters: Parameters, read: int, *, is_final: bool
@@ -180,7 +180,7 @@ class _Room:
             return False
         # Other values may keep more, which only a query that can be run again may find out by itself.
         query = hash((sql, repr(parameters))) if is_final else (fingerprint(sql) or (sql,))[0]
-        key = (query, limit, read.bit_length(), self._gateway.catalog.version)
+        key = (query, limit, read.bit_length())
         if key in self._fitting:
             return False
         from .appetite import kept_bytes  # Late: most databases have memory enough.
@@ -192,7 +192,7 @@ class _Room:
         except Error as error:
             if error.sqlstate.startswith("57"):  # It was cancelled.
                 raise
-            kept = 0  # It is wrong, or names what only the session has, such as moved rows.
+            return False  # It is wrong, or names what only the session has.
         if kept > limit // (2 * _UNDERRATED if is_final else 2):
             return True
         if len(self._fitting) >= _SHAPES:
