@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import itertools
 import threading
+from collections.abc import Sequence
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, cast
 
+from .catalog.model import Table, UniqueKey
 from .errors import InterfaceError, ProgrammingError
 from .forking import stays_here
 from .gateway.access_control import EMBEDDED
@@ -54,6 +56,7 @@ class Database:
         stays_here(self)
         gateway.open_alerts_session = self._alerts_session
         gateway.open_session = self._session_beside
+        gateway.statistics.locate = partial(_locate, gateway)
         gateway.open_backups = lambda: self._backup_service
         gateway.catalogs.on_archive = self._follow_archive
         if gateway.catalog.archive.location:
@@ -265,3 +268,12 @@ class Database:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+def _locate(
+    gateway: Gateway, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]
+) -> set[int] | None:
+    from .constraints.filters import locate  # Late: few tables have such keys.
+
+    located = locate(gateway, table, key, values)
+    return None if located is None else located.shards

@@ -14,6 +14,9 @@ if TYPE_CHECKING:
     from ..sharding import Strategy
     from ..sharding.strategy import KeyColumn, Predicates, Value
 
+_FIRST_GROUP = 1 << 20
+"""The placement of the first replication group. No shard file has such a number."""
+
 
 @dataclass(frozen=True, slots=True)
 class ByGroup:
@@ -66,6 +69,30 @@ class ByGroup:
     def to_json(self) -> dict[str, Any]:
         """Equal only for what deals out equal keys in the same way."""
         return {**self.parts.to_json(), "numbers": list(self.numbers)}
+
+
+def placed(one: GroupedTable, groups: Sequence[str]) -> Table:
+    """A distributed table as the executor sees it. groups: sorted; those of all tables that it is compared with.
+
+    Each group is one shard, and all copies of a reference table together are one.
+    """
+    if one.table.is_reference:
+        return replace(one.table, placements=(_FIRST_GROUP - 1,), groups=tuple(sorted(one.groups)))
+    table = _planned(one, {group: place for place, group in enumerate(groups, _FIRST_GROUP)})
+    if isinstance(one.table.strategy, SpreadStrategy):
+        table = replace(table, strategy=SpreadStrategy(len(table.placements)))
+    return replace(table, groups=tuple(dict.fromkeys(one.groups)))
+
+
+def placed_tables(catalog: Catalog) -> dict[tuple[str, str], Table]:
+    """The local tables of a catalog, and the distributed ones as `placed` gives them."""
+    groups = sorted({group for one in catalog.grouped.values() for group in one.groups})
+    return catalog.tables | {key: placed(one, groups) for key, one in catalog.grouped.items()}
+
+
+def is_beside(other: Table, table: Table) -> bool:
+    """Whether every process that stores a part of a placed table also stores a part of the other."""
+    return other.is_distributed == table.is_distributed and set(other.groups) >= set(table.groups)
 
 
 def groups_for(tables: Iterable[GroupedTable]) -> list[str]:

@@ -111,6 +111,7 @@ class Table:
     duckraft keeps. constraint_names: those that users gave the constraints that DuckDB keeps, but for NOT NULL, in
     their order; empty for one without a name. layout: the number of the layout (`Resharding`) that last gave its rows
     another place. is_pinned: whether an ON clause has said which nodes keep it.
+    groups: of a distributed table as `grouped.placed` gives it, the replication group of each shard or copy.
     """
 
     schema: str
@@ -127,6 +128,7 @@ class Table:
     layout: int = 0
     is_pinned: bool = False
     unique_keys: tuple[UniqueKey, ...] = ()
+    groups: tuple[str, ...] = ()
 
     @property
     def key(self) -> tuple[str, str]:
@@ -137,6 +139,11 @@ class Table:
     def is_reference(self) -> bool:
         """Whether there is one copy for all shards."""
         return self.strategy.kind == "reference"
+
+    @property
+    def is_distributed(self) -> bool:
+        """Whether its rows are stored in replication groups."""
+        return bool(self.groups) or not self.placements
 
     @property
     def kept_keys(self) -> tuple[UniqueKey | ForeignKey, ...]:
@@ -356,6 +363,10 @@ class Catalog:
         grouped = self.grouped.get((schema.lower(), name.lower()))
         return self.table(schema, name) if grouped is None else grouped.table
 
+    def table_of(self, key: tuple[str, str]) -> Table:
+        """The local or distributed table that is known to have this key."""
+        return self.grouped[key].table if key in self.grouped else self.tables[key]
+
     def listed_tables(self) -> Iterator[Table]:
         """All tables that users see, by name: those over groups, too."""
         grouped = {key: one.table for key, one in self.grouped.items()}
@@ -364,11 +375,12 @@ class Catalog:
 
     def linked_with(self, table: Table) -> list[Table]:
         """A table, and all to which foreign keys that duckraft keeps lead from it, in either direction."""
-        links = [{one.key, key.parent_key} for one in self.tables.values() for key in one.foreign_keys]
+        tables = {key: one.table for key, one in self.grouped.items()} | self.tables
+        links = [{one.key, key.parent_key} for one in tables.values() for key in one.foreign_keys]
         found = {table.key}
         while more := {name for link in links if not found.isdisjoint(link) for name in link} - found:
             found |= more
-        return [table, *(self.tables[name] for name in sorted(found - {table.key}))]
+        return [table, *(tables[name] for name in sorted(found - {table.key}))]
 
     def shard(self, number: int) -> Shard:
         """The shard of this number."""
@@ -380,6 +392,8 @@ class Catalog:
     def with_table(self, table: Table) -> Catalog:
         """This catalog with `table` added or put in the place of the one of that name, one version up."""
         version = self.version + 1
+        if not table.placements and table.key in self.grouped:
+            return self.with_grouped(replace(self.grouped[table.key], table=replace(table, version=version)))
         tables = {**self.tables, table.key: replace(table, version=version)}
         return replace(self, version=version, tables=tables)
 

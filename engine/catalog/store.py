@@ -25,6 +25,7 @@ from .archiving import ArchiveSettings
 from .codec import MalformedCatalogError, catalog_from_json, catalog_to_json
 from .model import Catalog
 from .resharding import Resharding
+from .triggers import triggers_of
 
 FORMAT = 5
 """The format this program writes; it reads this one and those before it. 2 brought sequences and comments, 3 the logs
@@ -50,7 +51,10 @@ FORMAT_WITH_ARCHIVE = 11
 """That of a database with an archive, in which earlier programs would leave a gap; of a standby, which they would let
 anybody change; and of one in which a role has the right BACKUP."""
 
-NEWEST_FORMAT = FORMAT_WITH_ARCHIVE
+FORMAT_WITH_DISTRIBUTED_RULES = 12
+"""That of a database with keys or triggers that use distributed tables, which earlier programs would not enforce."""
+
+NEWEST_FORMAT = FORMAT_WITH_DISTRIBUTED_RULES
 
 
 class CatalogStore:
@@ -177,6 +181,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
+    if catalog.grouped and _has_distributed_rules(catalog):
+        return FORMAT_WITH_DISTRIBUTED_RULES
     has_right = any(Right.BACKUP in role.system for role in catalog.access.roles.values())
     if catalog.archive != ArchiveSettings() or catalog.standby is not None or has_right:
         return FORMAT_WITH_ARCHIVE
@@ -191,6 +197,13 @@ def _format_of(catalog: Catalog) -> int:
     if catalog.grouped or catalog.strays:
         return FORMAT_WITH_GROUPS
     return FORMAT_WITH_PREPARED if catalog.prepares else FORMAT
+
+
+def _has_distributed_rules(catalog: Catalog) -> bool:
+    used = {table.key for table in catalog.listed_tables() if table.kept_keys}
+    used.update(key.parent_key for table in catalog.ready_tables() for key in table.foreign_keys)
+    used.update(name[1:] for one in triggers_of(catalog) for name in (one.table, *one.definition.needs))
+    return not used.isdisjoint(catalog.grouped)
 
 
 def _has_keys_over_shards(catalog: Catalog) -> bool:

@@ -169,6 +169,7 @@ def locked_names(catalog: Catalog) -> set[str]:
     locked = closed_tables(catalog) | {image.key for image in catalog.uncommitted.all_images()}
     first = {table.key: table for table in states[0].ready_tables()}
     locked |= {one.key for one in tables if one.key not in first or not _is_same(one, first[one.key])}
+    tables += [one.table for state in states for one in state.grouped.values()]
     links = [{table.key, key.parent_key} for table in tables for key in table.foreign_keys]
     while more := {key for link in links if link & locked for key in link} - locked:
         locked |= more

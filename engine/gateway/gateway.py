@@ -12,6 +12,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, TypeVar, cast
 
@@ -98,6 +99,7 @@ class Gateway:
         """Held while the system tables are filled."""
         self.statistics = ShardStatistics(self)
         self.catalogs = Catalogs(store, catalog)
+        self._placed: tuple[Catalog | None, Catalog] = (None, catalog)
         self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version)
         self.transactions.indexes_written = self.expression_indexes.written
         self.transactions.layout = lambda: self.catalog.resharding.layout
@@ -171,6 +173,22 @@ class Gateway:
         """The catalog in force."""
         return self.catalogs.in_force
 
+    @property
+    def placed(self) -> Catalog:
+        """The catalog in force, with the distributed tables among its `tables`. It must never be published."""
+        catalog, (source, placed) = self.catalog, self._placed
+        if not catalog.grouped:
+            return catalog
+        if source is not catalog:
+            from ..catalog.grouped import placed_tables  # Late: few databases have groups.
+
+            is_same = (
+                source is not None and source.tables is catalog.tables and source.grouped is catalog.grouped
+            )
+            placed = replace(catalog, tables=placed.tables if is_same else placed_tables(catalog))
+            self._placed = catalog, placed
+        return placed
+
     def node_of(self, number: int) -> str:
         """The node that reads a shard of the database for this one's clients."""
         return self.catalog.shard(number).node if self.cluster is None else self.cluster.node
@@ -178,6 +196,10 @@ class Gateway:
     def find_table(self, name: tuple[str, ...]) -> Table | None:
         """The local table that a name of one to three parts means: for access to its shards."""
         return None if self.is_elsewhere(name) else self.catalog.table(*self.schema_and_name(name))
+
+    def find_placed(self, name: tuple[str, ...]) -> Table | None:
+        """The local or distributed table that a name means: for access to its rows through a participant."""
+        return None if self.is_elsewhere(name) else self.placed.table(*self.schema_and_name(name))
 
     def find_listed(self, name: tuple[str, ...]) -> Table | None:
         """The local or distributed table that a name means: for its existence, columns and keys."""

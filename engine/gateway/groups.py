@@ -59,6 +59,14 @@ class GroupSession(PrimarySession, Protocol):
         """Run a statement that reads a part of each offer as `storage.rows.HANDED_IN`. Raises errors.Error."""
         ...
 
+    def release(self) -> str:
+        """Allow another connection to `adopt` this session while this one is open; the secret for that."""
+        ...
+
+    def adopt(self, secret: str) -> None:
+        """Continue a released session, with its open transaction, in the place of this one. Raises errors.Error."""
+        ...
+
 
 class Groups(Protocol):
     """Every method may be called from any thread."""

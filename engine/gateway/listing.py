@@ -155,7 +155,7 @@ def _marks(gateway: Gateway, name: tuple[str, ...]) -> str:
 
 
 def _kept_columns(gateway: Gateway, name: tuple[str, ...], kind: KeyKind) -> list[str]:
-    table = gateway.find_table(name)
+    table = gateway.find_listed(name)
     keys = () if table is None else table.unique_keys
     return [column for key in keys if key.kind is kind for column in key.columns]
 

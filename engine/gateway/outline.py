@@ -240,7 +240,7 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
 
     They come behind all tables, which may refer to each other, and best behind the rows.
     """
-    tables = list(gateway.catalog.ready_tables())
+    tables = list(gateway.catalog.listed_tables())
     found = [
         Definition("unique key", one.schema, one.name, sql) for one in tables for sql in added_later(one)
     ]
@@ -250,7 +250,7 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
         texts = [whole_text(table, key) for key in table.foreign_keys]
         taken = {key.name.lower() for key in table.foreign_keys}
         with gateway.asking() as connection:
-            for one in constraints_of(connection, table) if table.key in linked else ():
+            for one in constraints_of(connection, table) if table.key in linked and table.placements else ():
                 if one.kind == "FOREIGN KEY":
                     named = f"CONSTRAINT {quote_identifier(one.name)} " * (one.name.lower() not in taken)
                     texts.append(f"{named}{one.text}")

@@ -12,7 +12,7 @@ import math
 import re
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..catalog.model import Table, UniqueKey
@@ -46,6 +46,10 @@ class ShardStatistics:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self.estimates = Estimates()
+        self.locate: Callable[[Table, UniqueKey, Sequence[tuple[Any, ...]]], set[int] | None] = lambda *_: (
+            None
+        )
+        """The shards that may have values of a unique key, if that is known; set by whoever enforces such keys."""
         self.shown_version: int | None = None
         """The version of the catalog whose tables the view `duckraft.statistics` shows."""
         self._lock = threading.Lock()
@@ -108,16 +112,12 @@ class ShardStatistics:
 
     def lacking(self, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]) -> dict[int, int]:
         """The shards that are known to have none of these values of a unique key, and how often each was changed."""
-        from .keys.filters import locate  # Late: few tables have such keys.
-
         changes = list(map(self._gateway.versions.changes, table.placements))
-        located = locate(self._gateway, table, key, values)
+        located = self.locate(table, key, values)
         if located is None:
             return {}
         return {
-            shard: count
-            for shard, count in enumerate(changes)
-            if count is not None and shard not in located.shards
+            shard: count for shard, count in enumerate(changes) if count is not None and shard not in located
         }
 
     def _known_bounds(self, table: Table, number: int, changes: int | None) -> ShardBounds | None:

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ..catalog.catalogs import Catalogs
-from ..catalog.model import Comment, Definition, GroupedTable, Table
+from ..catalog.model import Catalog, Comment, Definition, GroupedTable, Table
 from ..catalog.triggers import TRIGGER, Trigger, triggers_of
 from ..errors import Error, ProgrammingError
 from ..lazy import logger
@@ -76,15 +76,19 @@ class GatewayViews:
         for table in tables:
             for sql in view_sql(table):
                 duck.execute(self._instance, sql)
-            if table.kept_keys:
-                # Where the lists of constraints find them (`user_catalog.py`).
-                told = quote_string(keys_json(self._instance, table))
-                duck.execute(self._instance, f"COMMENT ON VIEW {view_name(table)} IS {told}")
+            self._show_keys(table)
+
+    def _show_keys(self, table: Table) -> None:
+        """Where the lists of constraints find them (`user_catalog.py`)."""
+        if table.kept_keys:
+            told = quote_string(keys_json(self._instance, table))
+            duck.execute(self._instance, f"COMMENT ON VIEW {view_name(table)} IS {told}")
 
     def show_over_groups(self, tables: Iterable[GroupedTable]) -> None:
         """Make or renew what shows tables whose rows are in groups of nodes."""
         for one in tables:
             elsewhere.make(self._instance, one)
+            self._show_keys(one.table)
             self._over_groups[one.table.key] = one
 
     def is_behind(self, key: tuple[str, str]) -> bool:
@@ -102,7 +106,15 @@ class GatewayViews:
 
     def show_since(self, version: int) -> None:
         """Renew the views of all tables that have changed since the catalog of this version."""
-        self.show(*(table for table in self._catalogs.in_force.ready_tables() if table.version > version))
+        catalog = self._catalogs.in_force
+        self.show_over_groups(one for one in catalog.grouped.values() if one.table.version > version)
+        self.show(*(table for table in catalog.ready_tables() if table.version > version))
+
+    def publish(self, catalog: Catalog) -> None:
+        """Put a catalog in force, and renew the views of the tables that it changes. Raises errors.Error."""
+        before = self._catalogs.in_force.version
+        self._catalogs.publish(catalog)
+        self.show_since(before)
 
     def hide(self, table: Table) -> None:
         """Take the views of a table away."""

@@ -190,12 +190,12 @@ def _foreign_keys(gateway: Gateway) -> static.Columns:
         " on_delete:VARCHAR on_update:VARCHAR",
         [
             (*table.key, key.name, key.deferrable, key.deferred, key.on_delete, key.on_update)
-            for table in gateway.catalog.ready_tables()
+            for table in gateway.catalog.listed_tables()
             for key in table.foreign_keys
         ]
         + [
             (*table.key, key.name, key.deferrable, key.deferred, None, None)
-            for table in gateway.catalog.ready_tables()
+            for table in gateway.catalog.listed_tables()
             for key in table.unique_keys
         ],
     )
@@ -207,7 +207,7 @@ def _partial(gateway: Gateway) -> static.Columns:
         "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR",
         [
             (table.key[0], key.name.lower(), key.condition)
-            for table in gateway.catalog.ready_tables()
+            for table in gateway.catalog.listed_tables()
             for key in table.unique_keys
             if key.condition
         ],

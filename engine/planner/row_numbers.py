@@ -81,14 +81,18 @@ def _scope(ref: TableRef) -> exp.Expr:
     return ref.node.find_ancestor(exp.Select, exp.Update, exp.Delete, exp.Merge) or ref.scope
 
 
-def _subquery(ref: TableRef, numbered: Numbered) -> str:
-    columns = ", ".join(quote_identifier(column.name) for column in ref.table.columns)
+def numbered_rows(table: Table, numbered: Numbered) -> str:
+    """A relation with the rows of a table, and `rowid` as its last column. A distributed one is numbered as a whole."""
+    columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     parts = []
-    for shard in range(ref.table.strategy.shard_count):
-        rows, number = numbered(ref.table, shard)
+    for shard in range(1 if table.is_distributed else table.strategy.shard_count):
+        rows, number = numbered(table, shard)
         parts.append(f"SELECT {columns}, {number_sql(shard, number)} AS rowid FROM {rows}")
-    alias = "" if ref.has_alias else f" AS {quote_identifier(ref.name)}"
-    return f"({' UNION ALL '.join(parts)}){alias}"
+    return f"({' UNION ALL '.join(parts)})"
+
+
+def _subquery(ref: TableRef, numbered: Numbered) -> str:
+    return numbered_rows(ref.table, numbered) + ("" if ref.has_alias else f" AS {quote_identifier(ref.name)}")
 
 
 def _hiding(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterator[_Edit]:

@@ -150,6 +150,7 @@ class Context:
 
     def _follow_transactions(self) -> None:
         self.connections.transactions.check_layout = partial(switches.check, self)
+        self.connections.transactions.check_version = partial(switches.check_version, self)
         self.connections.transactions.on_read_lock = self._note_read_lock
 
     def _give_up(self) -> None:

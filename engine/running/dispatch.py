@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from ..errors import Error, IntegrityError, OperationalError, ProgrammingError
 from ..gateway.own_settings import as_written, reading_own
 from ..gateway.recording import recording
+from ..participants.markers import HANDOVER, REQUEST, is_coordinator
 from ..results.result import Result
 from ..sql import nesting
 from ..sql.classify import StatementKind
@@ -92,9 +93,10 @@ def _create_table(context: Context, statement: Statement, parameters: Parameters
 
 
 def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .defining.drawn_columns import add_drawn_column
+    from .defining.drawn_columns import drawn_column
 
-    return add_drawn_column(context, statement) or definitions.define(context, statement, parameters)
+    add = drawn_column(context, statement)
+    return definitions.define(context, statement, parameters) if add is None else add()
 
 
 _HANDLERS: dict[StatementKind, _Handler] = {
@@ -135,6 +137,7 @@ _HANDLERS: dict[StatementKind, _Handler] = {
 _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
 """Statements besides queries, changes and definitions in whose texts DuckDB finds the gateway's views."""
 _SEE_NOTHING = frozenset({StatementKind.TRANSACTION, StatementKind.EMPTY})
+_OF_NODES = frozenset({REQUEST, HANDOVER})
 _MANY = 1 << 30
 _GONE_TO_GROUPS = "a table of the statement is over groups by now"
 _REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
@@ -291,6 +294,10 @@ def _run_in_cluster(
     from .forwarding import forwarding  # Late: an embedded database has no other nodes.
 
     try:
+        if context.gateway.catalog.grouped or context.group_sessions is not None:
+            from .grouped.handover import hand_over_for  # Late: few databases have groups.
+
+            hand_over_for(context, cluster, statement)
         return forwarding.run(context, cluster, statement, parameters, _run_here)
     except OperationalError as error:
         if error.message != _GONE_TO_GROUPS or HANDED_IN in statement.written:
@@ -313,7 +320,7 @@ def _is_for_groups(context: Context, statement: Statement) -> bool:
     """Whether it is about tables over groups, to which each node has its own way."""
     if not context.gateway.catalog.grouped and context.group_sessions is None:
         return False
-    from .grouped.running import is_for_groups
+    from .grouped.routing import is_for_groups
 
     return is_for_groups(context, statement)
 
@@ -333,6 +340,8 @@ def _run_here(context: Context, statement: Statement, parameters: Parameters) ->
 def _run_checked(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run it, if the session's client may."""
     sql = statement.written
+    if sql in _OF_NODES and (answer := _answer_node(context, sql, parameters)) is not None:
+        return answer
     if len(sql) >= listed_rows.SHORTEST_TEXT and not parameters:
         result = listed_rows.run_listed(
             context,
@@ -344,6 +353,20 @@ def _run_checked(context: Context, statement: Statement, parameters: Parameters)
             return result
     _check(context, statement)
     return _run_allowed(context, statement, parameters)
+
+
+def _answer_node(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Carry out a request of another node; None if the client is none."""
+    match parameters:
+        case [bytes() as request] if sql == REQUEST and is_coordinator(context.client):
+            from ..participants.requests import answer  # Late: few databases are groups.
+
+            return answer(context.gateway, context.connections, request)
+        case [bytes() as request] if sql == HANDOVER and context.client.node:
+            from .grouped.handover import take_over
+
+            return take_over(context, request)
+    return None
 
 
 def _run_allowed(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -368,19 +391,25 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
 
         if (result := replace_online(context, statement)) is not None:
             return result
+    return _run_with_groups(context, partial(_run_alone, context), statement, parameters)
+
+
+def _run_with_groups(
+    context: Context,
+    run_here: Callable[[Statement, Parameters], Result],
+    statement: Statement,
+    parameters: Parameters,
+) -> Result:
     if context.gateway.groups is not None or context.gateway.catalog.grouped:
         from .grouped.running import run as run_over_groups  # Late: few databases have groups.
 
-        result = run_over_groups(
-            context, statement, parameters, partial(_run_alone, context, statement, parameters)
-        )
-        if result is not None:
+        if (result := run_over_groups(context, statement, parameters, run_here)) is not None:
             return result
-    return _run_alone(context, statement, parameters)
+    return run_here(statement, parameters)
 
 
 def _run_alone(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement of this database, not of its groups."""
+    """Run a statement by the executor of this node."""
     cache = context.gateway.result_cache
     if cache is None or not cache.size_bytes:
         return _run_anew(context, statement, parameters)
@@ -483,7 +512,7 @@ def _run_classified(
     """Run a statement by its kind. is_hidden: it may name a temporary table that hides one of the database."""
     if changes.has_changes_within(context, statement):
         rest = partial(_run_classified, context, is_hidden=is_hidden)
-        return changes.change_within(context, statement, parameters, rest)
+        return changes.change_within(context, statement, parameters, partial(_run_with_groups, context, rest))
     reading = statement.in_words(reading_own(statement.text))
 
     def run() -> Result:

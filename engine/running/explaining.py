@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
 from ..gateway.access_control import EMBEDDED
 from ..gateway.composed import Composed, at_position, check, numbered_from, part_of_statement
+from ..gateway.gateway import Gateway
 from ..results.result import Result
 from ..results.row_source import BATCH_ROWS
 from ..shards.binding import attached_sql
@@ -37,7 +38,7 @@ from .reading.row_numbers import with_rowids
 if TYPE_CHECKING:
     from ..planner.costs import Costs
     from ..planner.explain import Values
-    from ..planner.plan import Plan
+    from ..planner.plan import Plan, TableRoute
     from .reading.spread import Spread
 
 _TEXT = "VARCHAR"
@@ -228,8 +229,17 @@ def _explain_change(
         costs = Costs(max(result.rowcount, 0), (planned - start) * 1000, spent_ms)
         changed = recorder.parts.get(CHANGE, {})
     verb = statement.kind.value.upper()
-    values = values_of_change(verb, routes, context.gateway.node_of, costs, changed)
-    return told(explain_change(verb, routes, context.gateway.node_of, costs, changed), values, parts)
+    groups = {
+        place: ", ".join(table.groups) if table.is_reference else group
+        for table in (route.table for route in reversed(routes))
+        for place, group in zip(table.placements, table.groups, strict=False)
+    }
+
+    def node_of(place: int) -> str:
+        return groups.get(place) or context.gateway.node_of(place)
+
+    values = values_of_change(verb, routes, node_of, costs, changed)
+    return told(explain_change(verb, routes, node_of, costs, changed), values, parts)
 
 
 def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
@@ -267,19 +277,37 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
 
         with part_of_statement(statement.body_start):
             routes = dml.routes_of_change(context.gateway, context.connections, inner, parameters)
-    node_of = context.gateway.catalog.shard
-    rows = [
-        (
-            route.table.name,
-            shard,
-            route.table.strategy.describe_shard(shard),
-            node_of(route.table.placements[shard]).node,
-            route.reason,
-        )
-        for route in routes
-        for shard in route.shards
-    ]
+    node_of, rows = context.gateway.catalog.shard, list[Row]()
+    for route in routes:
+        table = route.table
+        if table.is_distributed:
+            rows += group_routes(
+                context.gateway, route, range(len(table.groups)) if table.is_reference else route.shards
+            )
+        else:
+            rows += [
+                (
+                    table.name,
+                    shard,
+                    table.strategy.describe_shard(shard),
+                    node_of(table.placements[shard]).node,
+                    route.reason,
+                )
+                for shard in route.shards
+            ]
     return routes_result(rows)
+
+
+def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> list[Row]:
+    """The rows of `routes_result` for these groups of a distributed table."""
+    from ..system_tables.grouped import groups_of, holds, places_of  # Late: few databases have groups.
+
+    one, places = gateway.catalog.grouped[route.table.key], places_of(gateway)
+    groups = ((shard, groups_of(one)[shard]) for shard in shards)
+    return [
+        (one.table.name, shard, holds(one, group), places.get(group, group), route.reason)
+        for shard, group in groups
+    ]
 
 
 def routes_result(rows: Sequence[Row]) -> Result:

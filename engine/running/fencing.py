@@ -8,9 +8,9 @@ Leaves to others: who relies on it, and why (`grouped/connections/outdated.py`).
 from __future__ import annotations
 
 from ..errors import Error, SerializationError
-from ..sql.classify import StatementKind
 from ..sql.statement import Statement
 from .context import Context
+from .switches import ABOUT_ROWS
 
 SETTING = "duckraft_catalog_version"
 SWITCHES = "duckraft_switches"
@@ -18,25 +18,13 @@ SWITCHES = "duckraft_switches"
 
 _CHANGED = "definitions have changed"
 _VERSION = "The version of the catalog is "
-_ABOUT_ROWS = frozenset(
-    {
-        StatementKind.QUERY,
-        StatementKind.ROW_LOCKS,
-        StatementKind.LOCK,
-        StatementKind.INSERT,
-        StatementKind.UPDATE,
-        StatementKind.DELETE,
-        StatementKind.MERGE,
-        StatementKind.TRUNCATE,
-    }
-)
 
 
 def check(context: Context, statement: Statement) -> None:
     """Raise SerializationError if a statement is about rows, or begins what will be, and the catalog is another."""
     catalog = context.gateway.catalog
     version, switches = catalog.version, context.switches
-    if switches is not None and catalog.resharding.switch not in switches and statement.kind in _ABOUT_ROWS:
+    if switches is not None and catalog.resharding.switch not in switches and statement.kind in ABOUT_ROWS:
         raise SerializationError(
             "this replica and the requesting node have different table layouts",
             hint="Retry the statement.",
@@ -46,7 +34,7 @@ def check(context: Context, statement: Statement) -> None:
     begins = context.connections.transactions.explicit is None and statement.text.startswith(
         ("BEGIN", "HOLD")
     )
-    if begins or statement.kind in _ABOUT_ROWS:
+    if begins or statement.kind in ABOUT_ROWS:
         raise SerializationError(_CHANGED, detail=f"{_VERSION}{version}", hint="Retry the statement.")
 
 

@@ -19,7 +19,6 @@ from ..sql.reader import Piece
 from ..sql.statement import Statement
 from ..storage import duck
 from ..transactions.locks import Mode, Resource
-from ..transactions.transactions import rows_of
 from ..types import Column, Parameters, quote_string
 from .context import Context
 from .holding import refusal
@@ -138,6 +137,8 @@ def _unlock_resource(context: Context, statement: UnlockResource) -> None:
 
 
 def _lock_table(context: Context, statement: LockTable) -> None:
+    from ..participants.lookup import participant_of  # Late: it needs the planner.
+
     transactions = context.connections.transactions
     transaction = transactions.explicit
     if transaction is None:
@@ -146,25 +147,17 @@ def _lock_table(context: Context, statement: LockTable) -> None:
             sqlstate="25P01",
             hint="Run BEGIN first. The lock is held until the end of the transaction.",
         )
-    if statement.mode is not TableMode.ACCESS_SHARE:
+    if statement.mode is not TableMode.ACCESS_SHARE and not transactions.is_remote:
         transactions.shared.check_takes_changes(transaction)
     transactions.lock_catalog()
     for name, position in zip(statement.tables, statement.positions, strict=True):
-        table = context.gateway.find_table(name)
+        table = context.gateway.find_placed(name)
         if table is None:
             raise ProgrammingError(
                 f'''sharded table "{".".join(name)}" does not exist''', sqlstate="42P01", position=position
             )
-        if transactions.shared.is_standby():
-            continue  # It would keep the source's commits out, and not its changes of definitions.
-        for number in table.homes:
-            transactions.shared.locks.acquire(
-                transaction.id,
-                rows_of(table, number),
-                _MODES[statement.mode],
-                timeout_s=transactions.lock_timeout_s,
-                wait="nowait" if statement.nowait else "wait",
-            )
+        participant = participant_of(context.gateway, context.connections, table)
+        participant.lock_table(table, _MODES[statement.mode], "nowait" if statement.nowait else "wait")
 
 
 def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[int | None, ...]:

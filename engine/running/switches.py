@@ -16,6 +16,7 @@ from ..errors import OperationalError, SerializationError
 from ..gateway.connections.reach import reached
 from ..sql.classify import StatementKind
 from ..storage import interruption
+from ..storage.rows import HANDED_IN
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog, Table
@@ -38,6 +39,18 @@ _CHANGES = frozenset(
     {
         *(StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE),
         *(StatementKind.MERGE, StatementKind.TRUNCATE, StatementKind.COPY_FROM),
+    }
+)
+ABOUT_ROWS = frozenset(
+    {
+        StatementKind.QUERY,
+        StatementKind.ROW_LOCKS,
+        StatementKind.LOCK,
+        StatementKind.INSERT,
+        StatementKind.UPDATE,
+        StatementKind.DELETE,
+        StatementKind.MERGE,
+        StatementKind.TRUNCATE,
     }
 )
 
@@ -86,6 +99,14 @@ def check(context: Context) -> None:
         if context.group_sessions is not None:
             context.group_sessions.planned.forget()
         raise MovedError
+
+
+def check_version(context: Context) -> None:
+    """Raise MovedError if the catalog has changed since `fencing.check`, so that the next attempt is refused there."""
+    if context.begun is not None and context.catalog_version not in (None, context.gateway.catalog.version):
+        statement = context.begun[1]
+        if statement.kind in ABOUT_ROWS and HANDED_IN not in statement.written:
+            raise MovedError
 
 
 def check_snapshot(context: Context, statement: Statement) -> None:

@@ -241,7 +241,7 @@ def _set_session(context: Context, modes: Modes) -> Result:
 def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool) -> Result:
     """SET CONSTRAINTS, which outside of a transaction has nothing to be about."""
     known = {
-        key.name.lower(): key for table in context.gateway.catalog.ready_tables() for key in table.kept_keys
+        key.name.lower(): key for table in context.gateway.catalog.listed_tables() for key in table.kept_keys
     }
     for name in names:
         if name not in known:
@@ -338,9 +338,9 @@ def snapshot_under_locks() -> ProgrammingError:
 
 
 @contextmanager
-def own_transaction(context: Context) -> Iterator[None]:
-    """What the block runs is one transaction, of the session's default level. None may be open. Raises errors.Error."""
-    context.run("BEGIN").close()
+def own_transaction(context: Context, isolation: Isolation | None = None) -> Iterator[None]:
+    """Run the block as one transaction, by default of the session's level. None may be open. Raises errors.Error."""
+    context.run("BEGIN" if isolation is None else f"BEGIN ISOLATION LEVEL {isolation.value.upper()}").close()
     try:
         yield
         context.run("COMMIT").close()

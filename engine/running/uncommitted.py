@@ -138,12 +138,12 @@ def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
     """Tables, and those whose changes may reach them: by what a foreign key does, or by a trigger."""
     reaching = [
         (key.parent_key, table.key)
-        for table in catalog.ready_tables()
+        for table in catalog.listed_tables()
         for key in table.foreign_keys
         if {key.on_delete, key.on_update} - {"NO ACTION", "RESTRICT"}
     ]
     for trigger in (one for one in catalog.definitions if one.kind == "TRIGGER"):
-        named = [table.key for table in reached(trigger.sql, catalog, catalog.ready_tables())]
+        named = [table.key for table in reached(trigger.sql, catalog, catalog.listed_tables())]
         reaching += product(named, named)
     found = set(tables)
     while more := {cause for cause, effect in reaching if effect in found} - found:

@@ -1,6 +1,6 @@
 """What a table is on its shards, as their DuckDB tells it: the catalog has columns and placement, DuckDB the rest.
 
-Every shard of a table has the same definition, so the first is asked.
+Every shard of a table has the same definition, so the first is asked; for a distributed table, its empty stand-in.
 Promises: names are found whatever their case, as DuckDB finds them.
 Leaves to others: what users see of it (`gateway/user_catalog.py`), changing it (`running/defining/`).
 """
@@ -16,6 +16,7 @@ from ..sql.constraints import indexed_columns
 from ..storage import duck, shard
 from ..transactions.writer import ShardWriter
 from ..types import quote_string
+from .elsewhere import DATABASE
 from .names import shard_table
 
 _IN_SCHEMA = "database_name = $1 AND system.main.lower(schema_name) = system.main.lower($2)"
@@ -43,8 +44,9 @@ class Index:
     comment: str | None
 
 
-def _place(table: Table) -> list[str]:
-    return [shard.alias(table.placements[0]), table.schema, table.name]
+def _place(table: Table, number: int = 0) -> list[str]:
+    database = DATABASE if table.is_distributed else shard.alias(table.placements[number])
+    return [database, table.schema, table.name]
 
 
 def text_of(connection: duck.Connection, table: Table) -> str | None:
@@ -171,7 +173,7 @@ def keys_of(
 
 def indexes_of(connection: duck.Connection, table: Table, number: int = 0) -> list[Index]:
     """The indexes that one shard of it has."""
-    place = [shard.alias(table.placements[number]), table.schema, table.name]
+    place = _place(table, number)
     found = duck.rows(
         connection,
         f"SELECT index_name, sql, is_unique, comment FROM system.main.duckdb_indexes() WHERE {OF_TABLE}",

@@ -9,6 +9,7 @@ Leaves to others: what the statements are that make the table (`running/grouped/
 from __future__ import annotations
 
 from contextlib import closing
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import Error
@@ -17,8 +18,8 @@ from ..sql.collations import collations_in
 from ..sql.sequences import on_shards
 from ..storage import duck
 from ..storage.shard import PREFIX
-from ..types import quote_identifier, quote_string
-from .binding import view_name
+from ..types import Column, quote_identifier, quote_string
+from .binding import rows_name, view_name
 from .names import shard_table
 
 if TYPE_CHECKING:
@@ -31,6 +32,8 @@ log = logger("duckraft.recovery")
 DATABASE = f"{PREFIX}elsewhere"
 """The database in memory that has the empty tables."""
 
+ROWID = Column("rowid", "BIGINT")
+
 
 def empty_table(table: Table) -> str:
     """The full name of the empty one."""
@@ -39,7 +42,17 @@ def empty_table(table: Table) -> str:
 
 def defining_table(table: Table) -> str:
     """The full name of a DuckDB table with the definition of a local or distributed table."""
-    return shard_table(table, 0) if table.placements else empty_table(table)
+    return empty_table(table) if table.is_distributed else shard_table(table, 0)
+
+
+def numbered_view(table: Table) -> str:
+    """The view by which a query reads a distributed table with `rowid` as its last column."""
+    return f"{quote_identifier(table.schema)}.{quote_identifier(rows_name(table))}"
+
+
+def with_rowid(table: Table) -> Table:
+    """The table as the planner sees that view."""
+    return replace(table, columns=(*table.columns, ROWID))
 
 
 def make(connection: duck.Connection, one: GroupedTable) -> None:
@@ -52,7 +65,8 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
         for statements in (one.made_by, (_bare(table),)):
             if statements and _replace(own, table, statements):
                 break
-    duck.execute(connection, _view(one))
+    duck.execute(connection, _view(one, view_name(table), table))
+    duck.execute(connection, _view(one, f"memory.{numbered_view(table)}", with_rowid(table)))
 
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
@@ -91,8 +105,8 @@ def _bare(table: Table) -> str:
     return f"CREATE TABLE {empty_table(table)} ({', '.join(columns)})"
 
 
-def _view(one: GroupedTable) -> str:
-    table = one.table
+def _view(one: GroupedTable, view: str, table: Table) -> str:
+    select = "*, rowid" if table.columns[-1] is ROWID else "*"
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
     why = quote_string(f'this statement cannot read distributed table "{table.name}"')
     # Every column depends on the error, so that DuckDB cannot conclude from a filter that it need not be raised.
@@ -100,6 +114,6 @@ def _view(one: GroupedTable) -> str:
         f"CAST(refusal AS {column.type}){collated.get(column.name, '')}" for column in table.columns
     )
     return (
-        f"CREATE OR REPLACE VIEW {view_name(table)} AS SELECT * FROM {empty_table(table)} UNION ALL SELECT {columns}"
+        f"CREATE OR REPLACE VIEW {view} AS SELECT {select} FROM {empty_table(table)} UNION ALL SELECT {columns}"
         f" FROM (SELECT CAST(system.main.error({why}) AS VARCHAR) AS refusal) WHERE refusal IS NULL"
     )

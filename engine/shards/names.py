@@ -8,8 +8,15 @@ from ..types import quote_identifier
 
 
 def shard_table(table: Table, number: int) -> str:
-    """The full name of one shard of a table; a reference table has one."""
+    """The full name of one shard of a table; a reference table has one. A group uses the user's name."""
+    if table.groups:
+        return user_table(table)
     return table_on(table.placements[0 if table.is_reference else number], table.schema, table.name)
+
+
+def user_table(table: Table) -> str:
+    """The name of a table in a user's statement."""
+    return f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
 
 
 def table_on(number: int, schema: str, name: str) -> str:

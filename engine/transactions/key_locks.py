@@ -2,12 +2,13 @@
 
 Promises: they last to the end of the transaction. One on a snapshot gets SerializationError for a value of which the
 snapshot does not show all that matters.
-Leaves to others: who takes which (`gateway/keys/checks.py`).
+Leaves to others: who takes which (`constraints/checks.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
+from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
@@ -27,55 +28,78 @@ Value = tuple[str, ...]
 _REFERRED = "referred"
 
 
+class Purpose(StrEnum):
+    """Why values are locked."""
+
+    UNIQUE = "unique"
+    """They come to a unique key."""
+    REFERRED = "referred"
+    """Rows are about to refer to them; such locks are shared."""
+    TAKEN = "taken"
+    """They leave a table to which rows may refer."""
+
+
 @dataclass(frozen=True, slots=True)
-class Locking:
-    """A transaction that is about to lock, and how long it waits."""
+class ValueLock:
+    """table: the key of the table that has the values. name: of its constraint or columns. values: None for all."""
 
-    shared: Transactions
-    transaction: Transaction
-    timeout_s: float | None
-    wait: IfTaken = "wait"
+    purpose: Purpose
+    table: tuple[str, str]
+    name: str
+    values: frozenset[Value] | None
+
+    @property
+    def whole(self) -> Resource:
+        """The resource that stands for all values."""
+        return ("unique", *self.table, self.name) if self.purpose is Purpose.UNIQUE else ("keys", *self.table)
+
+    @property
+    def parts(self) -> Sequence[Value | None]:
+        """What is locked under `whole`, in an order that all transactions share."""
+        if self.values is None:
+            return [None]
+        return [one if self.purpose is Purpose.UNIQUE else (self.name, *one) for one in sorted(self.values)]
 
 
-def lock_unique(locking: Locking, table: Table, name: str, values: Collection[Value] | None) -> None:
-    """Lock values that come to a unique key, or for None all. Raises errors.Error."""
-    whole = _unique(table, name)
-    _lock(locking, table, whole, values, Mode.EXCLUSIVE, unseen=[whole], noted=whole)
-
-
-def lock_referred(
-    locking: Locking, parent: Table, columns: tuple[str, ...], values: Collection[Value] | None
+def acquire(
+    shared: Transactions, transaction: Transaction, lock: ValueLock, timeout_s: float | None, wait: IfTaken
 ) -> bool:
-    """Share values to which rows are about to refer, or for None all; False if one is skipped. Raises errors.Error."""
-    whole, referred = ("keys", *parent.key), (_REFERRED, *parent.key)
-    return _lock(
-        locking, parent, whole, _of_columns(columns, values), Mode.SHARED, unseen=[whole], noted=referred
-    )
+    """Take the locks; False if one is skipped. Raises errors.Error."""
+    locks, whole, referring = shared.locks, lock.whole, (_REFERRED, *lock.table)
+    take = partial(locks.acquire, transaction.id, timeout_s=timeout_s, wait=wait)
+    is_shared = lock.purpose is Purpose.REFERRED
+    mode = Mode.SHARED if is_shared else Mode.EXCLUSIVE
+    intention = Mode.INTENTION_SHARED if is_shared else Mode.INTENTION_EXCLUSIVE
+    # Under these, others have noted what a snapshot must show.
+    unseen = [whole, referring] if lock.purpose is Purpose.TAKEN else [whole]
+    for value in lock.parts:
+        resource = whole if value is None else (whole, value)
+        is_new = not locks.holds(transaction.id, resource, mode)
+        if is_new and not ((value is None or take(whole, intention)) and take(resource, mode)):
+            return False
+        snapshot = transaction.snapshot
+        if snapshot is not None and any(shared.snapshots.is_stale(snapshot, one, value) for one in unseen):
+            raise SerializationError(
+                "could not serialize access due to a concurrent update that affects a key of table "
+                f'"{lock.table[1]}"',
+                hint="Retry the transaction.",
+            )
+        if is_new:
+            transaction.locked.append((referring if is_shared else whole, value))
+    return True
 
 
-def lock_taken(
-    locking: Locking, parent: Table, columns: tuple[str, ...], values: Collection[Value] | None
-) -> bool:
-    """The same for values that leave a table to which rows may refer: nobody shares these."""
-    whole, referred = ("keys", *parent.key), (_REFERRED, *parent.key)
-    own = _of_columns(columns, values)
-    return _lock(locking, parent, whole, own, Mode.EXCLUSIVE, unseen=[whole, referred], noted=whole)
-
-
-def await_referred(
-    locking: Locking, parent: Table, columns: tuple[str, ...], values: Collection[Value]
-) -> None:
-    """Wait for whoever is in the way of `lock_referred`, and keep nothing. Raises errors.Error."""
-    locks, owner, whole = locking.shared.locks, locking.transaction.id, ("keys", *parent.key)
-    parts = [((whole, value), Mode.SHARED) for value in _of_columns(columns, values) or ()]
-    for resource, mode in [(whole, Mode.INTENTION_SHARED), *parts]:
-        locks.acquire(owner, resource, mode, timeout_s=locking.timeout_s)
+def await_shared(locks: Locks, owner: str, lock: ValueLock, timeout_s: float | None) -> None:
+    """Wait for whoever is in the way of a shared lock, and keep nothing. Raises errors.Error."""
+    parts = [((lock.whole, value), Mode.SHARED) for value in lock.parts if value is not None]
+    for resource, mode in [(lock.whole, Mode.INTENTION_SHARED), *parts]:
+        locks.acquire(owner, resource, mode, timeout_s=timeout_s)
         locks.release(owner, resource, mode)
 
 
 def locked_values(locks: Locks, table: Table, name: str) -> list[Value] | None:
     """The values of a unique key that anybody has locked; None if somebody has all."""
-    whole = _unique(table, name)
+    whole = ValueLock(Purpose.UNIQUE, table.key, name, None).whole
     held = [one for one in locks.snapshot() if one.granted]
     if any(one.resource == whole and one.mode is Mode.EXCLUSIVE for one in held):
         return None
@@ -83,53 +107,8 @@ def locked_values(locks: Locks, table: Table, name: str) -> list[Value] | None:
 
 
 def referred(resource: Resource, mode: Mode) -> Locked | None:
-    """What `Transaction.locked` has for a lock of `lock_referred`; None for any other lock."""
+    """What `Transaction.locked` has for a lock on referred values; None for any other lock."""
     whole, value = (resource[0], resource[1]) if isinstance(resource[0], tuple) else (resource, None)
     if whole[0] != "keys" or mode not in (Mode.SHARED, Mode.SHARED_INTENTION_EXCLUSIVE):
         return None
     return (_REFERRED, *whole[1:]), value
-
-
-def _unique(table: Table, name: str) -> Resource:
-    return ("unique", *table.key, name)
-
-
-def _of_columns(columns: tuple[str, ...], values: Collection[Value] | None) -> list[Value] | None:
-    """Values that tell of which of a table's keys they are."""
-    return None if values is None else [(", ".join(columns), *value) for value in values]
-
-
-def _lock(
-    locking: Locking,
-    table: Table,
-    whole: Resource,
-    values: Collection[Value] | None,
-    mode: Mode,
-    *,
-    unseen: Sequence[Resource],
-    noted: Resource,
-) -> bool:
-    """Take the locks, in an order that all share; False if one is skipped.
-
-    unseen: under which others have noted what a snapshot must show. noted: under which this transaction notes its own.
-    """
-    locks, transaction = locking.shared.locks, locking.transaction
-    acquire = partial(locks.acquire, transaction.id, timeout_s=locking.timeout_s, wait=locking.wait)
-    intention = Mode.INTENTION_SHARED if mode is Mode.SHARED else Mode.INTENTION_EXCLUSIVE
-    for value in [None] if values is None else sorted(values):
-        resource = whole if value is None else (whole, value)
-        is_new = not locks.holds(transaction.id, resource, mode)
-        if is_new and not ((value is None or acquire(whole, intention)) and acquire(resource, mode)):
-            return False
-        snapshot = transaction.snapshot
-        if snapshot is not None and any(
-            locking.shared.snapshots.is_stale(snapshot, one, value) for one in unseen
-        ):
-            raise SerializationError(
-                "could not serialize access due to a concurrent update that affects a key of table "
-                f'"{table.name}"',
-                hint="Retry the transaction.",
-            )
-        if is_new:
-            transaction.locked.append((noted, value))
-    return True

@@ -31,7 +31,9 @@ from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
+from duckraft.engine.running.forwarding.at_primary import transaction_lost
 from duckraft.engine.running.holding import refusal
+from duckraft.engine.session import Session
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces
 from duckraft.engine.types import Column, Parameters, Row
@@ -68,6 +70,8 @@ class NodeSessions:
 
     def __init__(self, links: Links) -> None:
         self._links = links
+        self._released: dict[str, Session] = {}
+        """By their secrets, the sessions that pass from one connection to another."""
         self.exchange = Exchange(links)
         self._server: Future[Server] = Future()
         self._opened: dict[int, weakref.WeakSet[NodeSession]] = {}
@@ -131,7 +135,7 @@ class NodeSessions:
         try:
             server = self._server.result(_STARTED_S)
             connected.setblocking(False)
-            connection = partial(NodeConnection, server, client, self.exchange)
+            connection = partial(NodeConnection, server, client, self.exchange, self._released)
             taken = server.loop.connect_accepted_socket(connection, connected)
             try:
                 asyncio.run_coroutine_threadsafe(taken, server.loop)
@@ -200,6 +204,16 @@ class NodeSession(RemoteSession):
         named = [{"place": offer.place, "name": offer.name} for offer in offers]
         self._exchanging({"take": named, "part": part}, sql, None)
 
+    def release(self) -> str:
+        """Allow another connection to adopt the session there; the secret for that. Raises errors.Error."""
+        secret = secrets.token_hex(16)
+        self._exchanging({"release": secret}, "SELECT 1", None)
+        return secret
+
+    def adopt(self, secret: str) -> None:
+        """Continue a released session of that node in the place of this one. Raises errors.Error."""
+        self._exchanging({"adopt": secret}, "SELECT 1", None)
+
     def _exchanging(self, exchange: dict[str, Any], sql: str, parameters: Parameters) -> list[Row]:
         self._exchange = exchange
         try:
@@ -230,12 +244,17 @@ class NodeConnection(LinesConnection):
     is_limited = False  # The client was counted where it connected.
     is_trusted = True
 
-    def __init__(self, server: Server, client: Client, exchange: Exchange) -> None:
+    def __init__(
+        self, server: Server, client: Client, exchange: Exchange, released: dict[str, Session]
+    ) -> None:
         super().__init__(server)
         self._client = client
         self._offers = exchange
+        self._all_released = released
         self._offer = ""
         """The name of the rows that it offers to other nodes."""
+        self._released = ""
+        """The secret under which its session waits for another connection."""
         self._state = State.READY
         self.is_heard_first = False
         self._reader = requests.Reader(_LINE_BYTES_MAX, self._read)
@@ -283,6 +302,9 @@ class NodeConnection(LinesConnection):
 
     def _exchanging(self, sql: str, parameters: Parameters, told: Mapping[str, Any]) -> Result:
         """Run a statement that offers its rows, or reads what others offer. Raises errors.Error."""
+        if "release" in told or "adopt" in told:
+            self._hand_over(told)
+            return Result((), "HANDOVER")
         if "take" in told:
             rows = self._offers.fetch([Offer(**one) for one in told["take"]], told["part"])
             with rows:
@@ -297,6 +319,18 @@ class NodeConnection(LinesConnection):
         columns = Column("rows", "BIGINT"), Column("bytes", "BIGINT")
         return Result(columns, result.tag, rows=[(offered.rows, offered.bytes)])
 
+    def _hand_over(self, told: Mapping[str, str]) -> None:
+        """Whoever takes a released session from the list owns it: its new connection, or the old one as it ends."""
+        released, session = self._all_released, self.session
+        if "release" in told:
+            self._released, self._session = told["release"], None
+            released[self._released] = session
+        elif (adopted := released.pop(told["adopt"], None)) is not None:
+            self._session = adopted
+            session.close()
+        else:
+            raise transaction_lost()
+
     def _withdraw(self) -> None:
         self._offers.withdraw(self._offer)
         self._offer = ""
@@ -304,6 +338,8 @@ class NodeConnection(LinesConnection):
     def ended(self) -> None:
         """The connection is over."""
         self._withdraw()
+        if (session := self._all_released.pop(self._released, None)) is not None:
+            session.close()
         super().ended()
 
     @property

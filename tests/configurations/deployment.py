@@ -16,7 +16,7 @@ from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.running.changing import dealt
-from duckraft.engine.running.grouped.changes import loading
+from duckraft.engine.running.grouped.remote import RoundRobin
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier
@@ -133,7 +133,7 @@ class Deployment:
 
 def _restart_round_robin(database: Database) -> None:
     """Its counters outlive tables, and decide which group and which shard get the rows of a table without a key."""
-    database.gateway.shared(loading.Turns)._turns = itertools.count()
+    database.gateway.shared(RoundRobin).turns = itertools.count()
     for one in with_groups(database):
         one.gateway.shared(dealt.Turns)._dealt.clear()
 

@@ -1,6 +1,6 @@
 """When the keys that a transaction may have broken are checked: behind its statement, or at COMMIT.
 
-Leaves to others: which these are (`running/changing/keys/`), and the check itself (`gateway/keys/checks.py`).
+Leaves to others: which these are (`running/changing/keys/`), and the check itself (`constraints/checks.py`).
 """
 
 from __future__ import annotations
@@ -10,9 +10,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
-from ...errors import InternalError
 from ...lazy import dataclass
-from ...transactions.key_locks import Locking
 
 if TYPE_CHECKING:
     from .transactions import SessionTransactions
@@ -78,13 +76,6 @@ class KeyChecking:
         """That of the statement that runs, if it can break a key."""
         self.on_staged: Callable[[Sequence[Any], str], None] | None = None
         """If set, the change that runs is staged with all old values, and this is told its steps and their table."""
-
-    def locking(self) -> Locking:
-        """What locks are taken for."""
-        transactions = self._transactions
-        if transactions.current is None:
-            raise InternalError("key check outside a transaction")
-        return Locking(transactions.shared, transactions.current, transactions.lock_timeout_s)
 
     def check(self, checks: Iterable[Check]) -> None:
         """A statement has run: check what cannot wait. Raises errors.Error."""

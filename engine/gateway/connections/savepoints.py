@@ -7,7 +7,8 @@ Leaves to others: doing that (`transactions.py`).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 
 from ...errors import ProgrammingError
 from ...lazy import dataclass
@@ -59,6 +60,10 @@ class Savepoints:
         at = self._find(name)
         del self._made[at + 1 :]
         return self._made[at]
+
+    def change_checks(self, change: Callable[[CheckingState], CheckingState]) -> None:
+        """Replace the checks of each."""
+        self._made = [replace(one, checks=change(one.checks)) for one in self._made]
 
     def clear(self) -> None:
         """The transaction is over."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
+from typing import TYPE_CHECKING
 
 from ...errors import Error, Notice
 from ...storage import duck, settings, shard
@@ -21,6 +22,9 @@ from ...types import Parameters
 from ..closed_files import closed
 from ..user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
+
+if TYPE_CHECKING:
+    from ...participants.interface import Remote
 
 PROFILING = "duckraft_profiling"
 """The key of the setting by which a session has all its connections keep their profiles, or no longer."""
@@ -65,6 +69,8 @@ class SessionConnections:
         """Whether an INSERT … ON CONFLICT DO UPDATE must not give one key twice, as in PostgreSQL."""
         self.wants_exact: WantsExact | None = None
         """As `run_returning` takes it, for the change that runs."""
+        self.remote: Remote | None = None
+        """The participant for distributed tables, in a database that has replication groups."""
         self.prefers_reference = False
         """Whether tables that are made without a word about sharding are reference tables."""
 

@@ -22,6 +22,7 @@ from ...errors import (
     SerializationError,
     invariant,
 )
+from ...shards.elsewhere import numbered_view
 from ...shards.names import shard_table
 from ...sql.isolation import Isolation
 from ...storage import duck, interruption
@@ -38,16 +39,17 @@ from ..recording import note_phases
 from .beside import Beside
 from .defining import Defining
 from .held_rows import HeldRows
-from .key_checking import KeyChecking
+from .key_checking import Check, CheckingState, KeyChecking
 from .preparing import Preparing
 from .savepoints import Savepoint, Savepoints
 from .snapshots import SessionSnapshots
 
 if TYPE_CHECKING:
+    from ...transactions.waiting import IfTaken
     from ..gateway import Gateway
+    from .locked_rows import LockedRows
     from .overlay import Overlay
     from .session_connections import SessionConnections
-    from .write_target import WriteTarget
 
 _NO_WAY_BACK = frozenset({DeadlockError.sqlstate, SerializationError.sqlstate})
 """SQLSTATEs of errors that end a transaction, whatever savepoints it has."""
@@ -74,6 +76,8 @@ class SessionTransactions:
         self.lock_timeout_s: float | None = None
         self.default_read_only = False
         """Whether transactions that do not say it may only read."""
+        self.is_remote = False
+        """Whether the running statement locks and writes only distributed tables, whose groups keep DDL away."""
         self._connections = connections
         self._before_commit = before_commit
         self.snapshots = SessionSnapshots(connections, shared, lambda: self.current)
@@ -87,6 +91,8 @@ class SessionTransactions:
         self.definitions = Defining(self, self._savepoints, before_commit)
         self.check_layout: Callable[[], None] = lambda: None
         """Raises if the statement that runs was planned for rows that have moved since."""
+        self.check_version: Callable[[], None] = lambda: None
+        """Raises if the statement relies on a version of the catalog that DDL has replaced while it waited."""
         self.on_read_lock: Callable[[Transaction, Resource, Table | None], None] = lambda *_: None
         """Called for each lock that a reader can get: on rows of a table, and on the catalog."""
 
@@ -137,7 +143,7 @@ class SessionTransactions:
 
         It has its locks, and nothing can be in the way of what it has done: its writers have that as operations.
         """
-        transaction = self._open()
+        transaction = self.open()
         self.snapshots.let_go()
         self.held.finish(rebuilds=True)
         self._finish_checks(transaction)
@@ -217,15 +223,18 @@ class SessionTransactions:
         """Whether the transaction that BEGIN began has read or written anything, or has savepoints."""
         return self.explicit is not None and (self.explicit.has_looked or bool(self._savepoints))
 
-    def _open(self) -> Transaction:
+    def open(self) -> Transaction:
         """The transaction in which a statement runs that needs one."""
         if self.current is None:
             raise InternalError("statement requires a transaction, but none is open")
         return self.current
 
-    def lock(self, targets: Iterable[WriteTarget]) -> None:
-        """Lock what a statement of the transaction can write, then let it see what is there. Raises errors.Error."""
-        transaction = self._open()
+    def lock(self, targets: Iterable[LockedRows], *, shared: bool = False, wait: IfTaken = "wait") -> bool:
+        """Lock what a statement of the transaction can write, then let it see what is there.
+
+        False if a row was skipped. Raises errors.Error.
+        """
+        transaction = self.open()
         if transaction.isolation is Isolation.REPEATABLE_READ:
             self.snapshots.start_statement()  # Its snapshot is as of the statement, not as of the end of the waiting.
         targets = list(targets)
@@ -233,14 +242,23 @@ class SessionTransactions:
             self.snapshots.let_go()
         # In one order, whichever is changed: tables that a foreign key links would wait for each other.
         for target in sorted(targets, key=lambda one: one.table.key):
-            places = [(number, None) for number in target.shards] if target.keys is None else target.keys
-            for number, key in places:
-                self.shared.lock(transaction, target.table, number, key, timeout_s=self.lock_timeout_s)
+            for number, key in target.places:
+                if not self.shared.lock(
+                    transaction,
+                    target.table,
+                    number,
+                    key,
+                    shared=shared,
+                    timeout_s=self.lock_timeout_s,
+                    wait=wait,
+                ):
+                    return False
         self.check_layout()  # The catalog's lock keeps no switch away that another primary has made.
         # A change of certain keys reads no other rows; where there is no shard key, it only adds some and reads none.
         is_certain = bool(targets) and all(target.keys is not None for target in targets)
         touched = {number for target in targets if target.table.strategy.key for number in target.shards}
         self.snapshots.start_statement(touched if is_certain else None)
+        return True
 
     def lock_read(self, read: Iterable[tuple[Table, int]]) -> None:
         """Keep these rows, of tables on shards of the database, as they are. Raises errors.Error."""
@@ -256,7 +274,7 @@ class SessionTransactions:
         reads: the statement only reads. Where the next one sees what is there by then, nobody need wait for this one.
         """
         transaction = self.current
-        if transaction is None:
+        if transaction is None or (self.is_remote and not reads):
             return
         if not transaction.keeps_definitions and not (reads and transaction.isolation.sees_anew):
             self.definitions.keep_as_they_are(transaction)
@@ -264,6 +282,7 @@ class SessionTransactions:
             if not transaction.implicit:
                 self.on_read_lock(transaction, CATALOG, None)
             self.check_layout()
+            self.check_version()
         transaction.has_looked = True
 
     # Savepoints
@@ -281,7 +300,7 @@ class SessionTransactions:
 
     def savepoint(self, name: str) -> None:
         """SAVEPOINT. Raises errors.Error."""
-        transaction = self._open()
+        transaction = self.open()
         self.held.bring()
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
         level, made = self.definitions.level, self.beside.mark()
@@ -293,7 +312,7 @@ class SessionTransactions:
 
     def roll_back_to(self, name: str) -> None:
         """ROLLBACK TO: undo what was changed since; a transaction that failed since goes on. Raises errors.Error."""
-        transaction = self._open()
+        transaction = self.open()
         savepoint = self._savepoints.go_back(name)
         transaction.held.clear()  # They came later.
         self.held.forget()
@@ -315,6 +334,26 @@ class SessionTransactions:
         else:
             self.snapshots.take_anew(transaction)
         transaction.state = State.ACTIVE
+
+    def drop_deferred(self) -> list[str]:
+        """Forget the deferred checks, also those that a savepoint would bring back; the names of their constraints."""
+        names: set[str] = set()
+
+        def drop(state: CheckingState) -> CheckingState:
+            names.update(check.name for check in state.waiting.values())
+            return CheckingState(modes=state.modes)
+
+        self._change_checks(drop)
+        return sorted(names)
+
+    def add_deferred(self, checks: Iterable[Check]) -> None:
+        """Have these checks wait for COMMIT, whichever savepoint the transaction goes back to."""
+        added = {check.about: check for check in checks}
+        self._change_checks(lambda state: CheckingState({**state.waiting, **added}, state.modes))
+
+    def _change_checks(self, change: Callable[[CheckingState], CheckingState]) -> None:
+        self.keys.restore(change(self.keys.state()))
+        self._savepoints.change_checks(change)
 
     # Changing
 
@@ -372,7 +411,7 @@ class SessionTransactions:
 
         number: the database's shard. What it writes is locked already. Raises errors.Error.
         """
-        transaction = self._open()
+        transaction = self.open()
         invariant(transaction.implicit, "the statement has a transaction of its own")
         self.shared.check_takes_changes(transaction)
         interruption.decide()
@@ -398,7 +437,7 @@ class SessionTransactions:
         operations: what the logs get, by shard of the database, as the rows. False, and nothing is done, if the key of
         one may be taken. What it writes is locked already. Raises errors.Error.
         """
-        transaction = self._open()
+        transaction = self.open()
         invariant(transaction.implicit, "the statement has a transaction of its own")
         for number, some in rows.items():
             store = self.shared.stores[number]
@@ -421,7 +460,7 @@ class SessionTransactions:
 
         rebuilds: as `ShardWriter` takes it.
         """
-        transaction = self._open()
+        transaction = self.open()
         writer = ShardWriter(
             self.shared.stores[number], self._connections.gateway, transaction.log_id, rebuilds=rebuilds
         )
@@ -460,6 +499,8 @@ class SessionTransactions:
 
     def numbered(self, table: Table, shard: int) -> tuple[str, str]:
         """What a change reads a shard of a table from at the gateway, and the column with DuckDB's number of a row."""
+        if table.is_distributed:
+            return numbered_view(table), "rowid"
         return (shard_table(table, shard), "rowid") if self.own is None else self.own.numbered(table, shard)
 
     def may_have_changed(self, table: Table, number: int) -> bool:

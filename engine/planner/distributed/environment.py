@@ -30,7 +30,7 @@ class Environment(Protocol):
         """Groups are the places 0 to this number − 1; the coordinator is the place with this number."""
         ...
 
-    def table(self, name: Sequence[str]) -> BoundTable | None:
+    def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
         """The table that a bound plan reads under this full name; None for a relation of the coordinator alone."""
         ...
 

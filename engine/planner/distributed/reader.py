@@ -82,6 +82,11 @@ class _Reader:
         """By the name in the text: the unique name of a CTE, and its columns."""
         self._names: list[str] = []
         """Of the columns of the select list that was read last."""
+        texts = tokens.texts
+        self._numbered = {
+            texts[at - 2] for at, text in enumerate(texts) if text == "rowid" and texts[at - 1] == "."
+        }
+        """The aliases of the tables whose rowid is read."""
         self._skipped = 0
         """How many branches of the UNION ALL that is being read belong to the table that was just read."""
 
@@ -311,7 +316,9 @@ class _Reader:
         elif tokens[at] == SYSTEM and tokens[at + 5] == "(":
             node, outputs = self._table_function(at + 4, alias - 1, len(names))
         else:
-            node, outputs = self._named(tokens.texts[at : alias - 1 : 2])
+            has_rowid = tokens[alias] in self._numbered
+            node, outputs = self._named(tokens.texts[at : alias - 1 : 2], has_rowid=has_rowid)
+            names += ["rowid"] * has_rowid
         if len(names) != len(outputs):
             raise tokens.unexpected(alias)
         self._expressions.scope[tokens[alias]] = dict(zip(names, outputs, strict=True))
@@ -332,7 +339,7 @@ class _Reader:
         outputs = tuple(self._columns.new(name, sql_type) for sql_type in types)
         return _source(call, outputs, None), outputs
 
-    def _named(self, parts: Sequence[str]) -> Relation:
+    def _named(self, parts: Sequence[str], *, has_rowid: bool) -> Relation:
         if len(parts) < 3:
             if parts[-1] not in self._visible:
                 raise UnsupportedError(f"DuckDB's plan reads {parts[-1]}, which it does not define")
@@ -341,11 +348,11 @@ class _Reader:
             if name in self._ctes:
                 return Reference(name, dict(zip(outputs, columns, strict=True))), outputs
             return Source(term("", ".".join([*parts[:-1], name])), outputs, Site.RECURSION, 1000), outputs
-        bound = self._environment.table([unquoted(part) for part in parts])
+        bound = self._environment.table([unquoted(part) for part in parts], has_rowid=has_rowid)
         if bound is None:
             name = ".".join(parts)
             types = self._environment.types(f"FROM {name}", is_constant=False)
-            outputs = tuple(self._columns.new(unquoted(parts[-1]), sql_type) for sql_type in types)
+            outputs = tuple(self._columns.new("column", sql_type) for sql_type in types)
             return Source(term("", name), outputs, Site.COORDINATOR), outputs
         if self._skipped:
             raise UnsupportedError("the query reads a single shard by its name")

@@ -19,28 +19,26 @@ from ...gateway.composed import Composed, check, execute, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
+from ...participants.interface import ROW, SHARD, Participant
+from ...participants.lookup import participant_of
 from ...results.result import Result
 from ...sharding import SpreadStrategy
 from ...sql.change import Action, ChangeParts, takes_all_columns, unqualified
 from ...sql.lexer import significant
 from ...sql.reader import Piece
 from ...storage import duck
-from ...storage.settings import Settings
 from ...types import Parameters, quote_identifier
 from .bare_names import with_qualifiers
-from .columns import Described, Insertable, column_of, described_columns, row_count, stand_in
-from .identity import ROW, SEEN, Identity, identity_of, old_name
+from .columns import Described, Insertable, column_of, described_columns, stand_in
+from .identity import SEEN, Identity, identity_of, old_name
 from .job import no_shard
-from .replaying import settings_for
 from .shadowing import with_whole_rows
 from .staged_change import (
     PLACE,
-    SHARD,
     STEP,
     StagedChange,
     Step,
     apply,
-    numbered_rows,
     staging_table,
     value_name,
     ways_of,
@@ -83,7 +81,7 @@ class Target:
     shards: tuple[int, ...]
     described: Described
     identity: Identity
-    settings: Settings
+    participant: Participant
     text: str
     parts: ChangeParts
     qualifiers: Mapping[int, str] = field(default_factory=dict)
@@ -133,10 +131,10 @@ def target_of(
     identity = replace(identity, by_number="rowid" in text.lower())
     alias = parts.alias or table.name
     parts = with_whole_rows(parts, alias, [column.name for column in table.columns])
-    settings = settings_for(gateway, connections, table)
+    participant = participant_of(gateway, connections, table)
     keeps_old = connections.transactions.keys.on_staged is not None
     target = Target(
-        table, alias, tuple(shards) or (0,), described, identity, settings, text, parts, {}, keeps_old
+        table, alias, tuple(shards) or (0,), described, identity, participant, text, parts, {}, keeps_old
     )
     _check_no_row_numbers(target)
     _judge(connections, target, parameters)
@@ -175,7 +173,7 @@ def change_rows(
     computed = step_of(target, 0, clause.action, values)
     parts = target.parts
     distinct = "DISTINCT " if clause.action is Action.DELETE and parts.source else ""
-    numbered = numbered_rows(connections, target.table, target.shards)
+    numbered = target.participant.numbered(target.table, target.shards)
     rows: list[Piece] = [
         parts.prefix,
         Piece(f"SELECT {distinct}{row_columns(target, '0')}", None),
@@ -228,7 +226,8 @@ def carry(
         stage,
         tuple(one.step for one in computed),
         target.identity,
-        target.settings,
+        target.participant,
+        target.shards[0],
         tuple(one.column.name for one in target.columns),
         tuple(target.own(returning)) if returning is not None else (),
         parameters,
@@ -248,18 +247,12 @@ def stage_rows(
 
     rows: gives SHARD, ROW, STEP and the columns of `value_column` and `old_values`; rows without a step are left out.
     """
-    place = _place(connections.gateway, target.table, computed)
-    pieces = [
-        Piece(
-            f"CREATE OR REPLACE TABLE {stage} AS SELECT *, CAST({place} AS INTEGER) AS {PLACE} FROM (", None
-        ),
-        *rows,
-        Piece(f"\n) WHERE {STEP} IS NOT NULL", None),
-    ]
-    connections.transactions.show_own(target.text_beside)
-    composed = Composed(tuple((piece.text, piece.offset) for piece in pieces))
-    with connections.snapshots.one_moment():
-        execute(connections.gateway, composed, parameters)
+    place = f"CAST({_place(target, computed)} AS INTEGER) AS {PLACE}"
+    pieces = [Piece("SELECT * FROM (", None), *rows, Piece(f"\n) WHERE {STEP} IS NOT NULL", None)]
+    query = Composed(tuple((piece.text, piece.offset) for piece in pieces))
+    with target.participant.reading(query, parameters, target.text_beside) as source:
+        create = f"CREATE OR REPLACE TABLE {stage} AS SELECT *, {place} FROM ("
+        execute(connections.gateway, Composed(((create, None), *source.pieces, (")", None))), parameters)
 
 
 def step_of(target: Target, number: int, action: Action, values: Sequence[Assigned] = ()) -> Computed:
@@ -324,13 +317,13 @@ def _key_columns(table: Table, step: Step) -> list[str]:
     ]
 
 
-def _place(connection: duck.Connection, table: Table, computed: Sequence[Computed]) -> str:
+def _place(target: Target, computed: Sequence[Computed]) -> str:
     """SQL for the shard where a row belongs after its step."""
-    cases = []
+    table, cases = target.table, []
     for one in computed:
         step = one.step
         if step.action is Action.INSERT and isinstance(table.strategy, SpreadStrategy):
-            dealt = row_count(connection, table)
+            dealt = target.participant.turn(table)
             place = f"(system.main.row_number() OVER () - 1 + {dealt}) % {table.strategy.shard_count}"
         elif step.action is Action.INSERT and not table.shard_key:
             place = "0"
@@ -388,7 +381,9 @@ def _check_no_row_numbers(target: Target) -> None:
             hint="Rename the column, or use conditions on this table only that include its shard key.",
         )
     returned = significant(target.parts.returning.text) if target.parts.returning is not None else []
-    if len(target.table.placements) > 1 and any(one.identifier.lower() == "rowid" for one in returned):
+    if (target.table.is_distributed or target.table.placements[1:]) and any(
+        one.identifier.lower() == "rowid" for one in returned
+    ):
         raise NotSupportedError(
             "RETURNING rowid is not supported for a table with multiple shards",
             hint="Return a key column instead.",

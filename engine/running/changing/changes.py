@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack, nullcontext
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...participants.markers import LOCKED, is_coordinator
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.isolation import Isolation
@@ -20,7 +23,7 @@ from ..reading.row_numbers import with_rowids
 from .temporary import is_about_temporary, note_change
 
 if TYPE_CHECKING:
-    from ...gateway.connections.write_target import WriteTarget
+    from .write_target import WriteTarget
 
 _RUN_NOTHING = frozenset({StatementKind.PREPARED, StatementKind.CREATE_DEFINITION})
 """Kinds that only keep the statement which they have in them."""
@@ -29,7 +32,7 @@ _RUN_NOTHING = frozenset({StatementKind.PREPARED, StatementKind.CREATE_DEFINITIO
 def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM, with the triggers that it fires."""
     from .drawn_values import keys_drawn  # Late, as all of these: they need the planner.
-    from .events import has_triggers
+    from .events import has_steps
     from .shapes import WriteShapes
 
     sql = statement.text
@@ -37,7 +40,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
     with context.connections.transactions.changing(sql) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
         context.connections.transactions.lock_catalog()
-        if not has_triggers(context.gateway, statement):
+        if not has_steps(context, statement):
             with keys_drawn(context, statement) as keyed:
                 result = _run(context, keyed, parameters)
             if not context.has_own_macros:
@@ -57,7 +60,7 @@ def has_changes_within(context: Context, statement: Statement) -> bool:
     if not found or statement.kind in _RUN_NOTHING:
         return False
     names = [name_of_target(text) for text in (*found, sql) if not is_about_temporary(context, text)]
-    return any(name and context.gateway.find_table(name) is not None for name in names)
+    return any(name and context.gateway.find_placed(name) is not None for name in names)
 
 
 def change_within(
@@ -95,35 +98,53 @@ def _run(
     old_rows: str = "",
 ) -> Result:
     """Run a change in the transaction that is open, which keeps the definitions. It fires nothing."""
+    from ...participants.lookup import participant_of
     from . import dml
     from .keys.keeping import keeping
     from .keys.locking import narrowed
     from .targets import WriteTargets
     from .whole import exactly, wants_exact
 
-    sql = statement.text
-    with context.connections.transactions.changing(sql) as transaction:
+    sql, gateway, connections = statement.text, context.gateway, context.connections
+    with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
         transaction.check_may_write(statement.kind.value.upper())
         targets = context.gateway.shared(WriteTargets).of(statement, parameters)
         targets = narrowed(context, statement, parameters, targets)
-        context.execution.shards = {shard for target in targets for shard in target.shards}
-        if transaction.isolation is Isolation.SERIALIZABLE or (
-            transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE
+        if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.client):
+            targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
+        context.execution.shards = {
+            shard for target in targets if not target.table.is_distributed for shard in target.shards
+        }
+        table = targets[0].table if targets else None
+        if context.gateway.makes_changes and (
+            transaction.isolation is Isolation.SERIALIZABLE
+            or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
         ):
             _lock_read(context, sql, targets)
-        context.connections.transactions.lock(targets)
-        table = targets[0].table if targets else None
+        for some in _by_participant(targets):
+            participant = participant_of(gateway, connections, some[0].table if some else None)
+            stack.enter_context(participant.writing(some))
         if table is None:
             note_change(context, sql)
-        exact = context.connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
+        if connections.remote is not None:
+            statement, parameters = stack.enter_context(
+                connections.remote.fetching(statement, parameters, table)
+            )
+        exact = connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
 
         def run() -> Result:
-            with changing_own(context):
-                worded = statement.in_words(with_rowids(context, sql))
-                return dml.run(context.gateway, context.connections, worded, parameters, targets, old_rows)
+            with nullcontext() if table is not None and table.is_distributed else changing_own(context):
+                worded = statement.in_words(with_rowids(context, statement.text))
+                return dml.run(gateway, connections, worded, parameters, targets, old_rows)
 
         result = keeping(context, targets, run, change)
         return result if exact is None or wants is not None else exactly(result)
+
+
+def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:
+    """The local targets and the distributed ones: a TRUNCATE may have both."""
+    kinds = sorted({one.table.is_distributed for one in targets})
+    return [[one for one in targets if one.table.is_distributed == kind] for kind in kinds] or [[]]
 
 
 def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:

@@ -15,7 +15,6 @@ from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...shards.definitions import generated_columns
 from ...shards.elsewhere import defining_table
-from ...shards.names import shard_table
 from ...shards.states import has_states
 from ...sql.sequences import at_gateway, draws
 from ...storage import duck
@@ -47,8 +46,12 @@ def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
 
 def described_columns(gateway: Gateway, table: Table) -> Described:
     """All columns of a local or distributed table."""
-    catalog = gateway.catalog
-    if catalog.pending is not None or catalog.tables.get(table.key) is not table:
+    catalog = gateway.placed
+    if (
+        catalog.pending is not None
+        or gateway.views.is_behind(table.key)
+        or catalog.tables.get(table.key) is not table
+    ):
         return _described(gateway, table)
     kept = gateway.shared(_Kept)
     if kept.known[0] is not catalog.tables:
@@ -109,16 +112,6 @@ def column_of(table: Table, name: str) -> Column:
         sqlstate="42703",
         hint=f"The columns are: {', '.join(column.name for column in table.columns)}.",
     )
-
-
-def row_count(connection: duck.Connection, table: Table) -> int:
-    """How many rows a table has; DuckDB knows without reading them."""
-    parts = [
-        f"SELECT count(*) AS n FROM {shard_table(table, shard)}"
-        for shard in range(table.strategy.shard_count)
-    ]
-    count: int = duck.rows(connection, f"SELECT system.main.sum(n) FROM ({' UNION ALL '.join(parts)})")[0][0]
-    return count
 
 
 @contextmanager

@@ -13,11 +13,11 @@ from collections.abc import Sequence, Set
 from dataclasses import replace
 
 from ...catalog.model import Table
+from ...constraints.kept import Key, key_of
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.keys.kept import Key, key_of
 from ...results.result import Result
 from ...shards.definitions import keys_of
 from ...sql.constraints import with_columns

@@ -10,6 +10,7 @@ from ...gateway.composed import Composed, at_position, check, numbered_from, sho
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
+from ...participants.statements import counted
 from ...results.result import Result, columns_of
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import CopyParts, parse_copy
@@ -22,7 +23,6 @@ from .given_rows import with_defaults
 from .insert import load_all
 from .job import Load
 from .rejected_lines import telling_rejects, with_rejects
-from .whole import counted
 
 _STAND_IN = "__duckraft_copied"
 _FORMATS_BY_ENDING = {".parquet": "parquet", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
@@ -57,7 +57,7 @@ def copied_file(
 
 def filled_columns(gateway: Gateway, connection: duck.Connection, parts: CopyParts) -> Sequence[Column]:
     """The columns that a file fills, of a table of the catalog or one that DuckDB alone knows. Raises errors.Error."""
-    table = gateway.find_table(parts.name)
+    table = gateway.find_placed(parts.name)
     if table is not None:
         given, count = _columns(table, described_columns(gateway, table).insertable, parts)
         return given[:count]
@@ -70,7 +70,7 @@ def run_copy(gateway: Gateway, connections: SessionConnections, sql: str, parame
     """Run a COPY … FROM. Raises errors.Error; then no shard has changed."""
     numbered = number_parameters(sql)
     parts = parse_copy(numbered)
-    table = gateway.find_table(parts.name) if parts is not None else None
+    table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         duck.execute(connections.gateway, sql, parameters)
         return counted(connections.gateway, "COPY")
@@ -120,7 +120,7 @@ def as_insert(
     None if it is about no table of the catalog. Raises errors.Error.
     """
     parts = parse_copy(text)
-    table = gateway.find_table(parts.name) if parts is not None else None
+    table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         return None
     check_parameters(text, parameters)

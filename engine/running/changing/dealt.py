@@ -14,10 +14,10 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from ...catalog.model import Table
-from ...gateway.connections.write_target import PinnedKey
+from ...gateway.connections.locked_rows import PinnedKey
 from ...lazy import dataclass
+from ...shards.definitions import row_counts
 from ...types import Parameters
-from .columns import row_count
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -43,7 +43,7 @@ class Turns:
             if dealt is None or len(dealt) != shards:
                 # It goes on where the last row was dealt: a table that is opened again and again is even, too.
                 with self._gateway.asking() as connection:
-                    first = row_count(connection, table) % shards
+                    first = 0 if table.is_distributed else sum(row_counts(connection, table)) % shards
                 dealt = self._dealt[table.key] = [int(shard < first) for shard in range(shards)]
             shard = dealt.index(min(dealt))
             dealt[shard] += rows

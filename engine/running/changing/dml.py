@@ -14,14 +14,17 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
+from ...catalog.grouped import is_beside
 from ...catalog.model import Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
 from ...gateway.composed import Composed, check, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.recording import CHANGE, work
 from ...lazy import dataclass
+from ...participants.interface import combined
+from ...participants.lookup import participant_of
+from ...participants.statements import run_whole
 from ...planner.analysis import Analysis, TableRef, analyse
 from ...planner.colocation import aligned
 from ...planner.comparison import Constant, constant_of
@@ -30,7 +33,7 @@ from ...planner.plan import TableRoute
 from ...planner.route import routers
 from ...planner.unique_keys import OfColumn, named_key
 from ...results.result import Result
-from ...shards.names import shard_table
+from ...shards.names import user_table
 from ...sql.change import ChangeParts, parse_change
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
@@ -41,20 +44,17 @@ from ...sql.sequences import draws
 from ...sql.several import on_one, truncated_names
 from ...sql.statement import Statement
 from ...storage import duck
-from ...storage.operations import Operation
-from ...types import Column, Parameters, Row
+from ...types import Parameters
 from .across import Target, change_rows, target_of
 from .columns import drawing_defaults
 from .copying import run_copy
 from .insert import run_insert, values_shard
-from .instants import with_values
 from .merge import merge
 from .pinned import PinnedRows
-from .replaying import may_run_again, settings_for
-from .whole import run_whole
+from .replaying import may_run_again, may_run_on_one_shard
 
 if TYPE_CHECKING:
-    from ...gateway.connections.write_target import WriteTarget
+    from .write_target import WriteTarget
 
 
 def run(
@@ -120,7 +120,7 @@ def _routes_of_insert(
     sql = number_parameters(sql)
     parts = parse_insert(sql) if kind is StatementKind.INSERT else None
     target = parts if kind is StatementKind.INSERT else parse_copy(sql)
-    table = gateway.find_table(target.name) if target is not None else None
+    table = gateway.find_placed(target.name) if target is not None else None
     if table is None:
         return []
     if table.is_reference:
@@ -181,8 +181,16 @@ def _change(
     if planned is None:
         return _elsewhere(gateway, connections, sql, parameters, verb)
     is_staged = bool(old_rows) or connections.transactions.keys.on_staged is not None
-    if planned.across is None and not is_staged and not _reads_changed_reference(connections, planned):
-        return _alone(gateway, connections, planned, sql, parameters)
+    table, participant = planned.table, participant_of(gateway, connections, planned.table)
+    if (
+        planned.across is None
+        and not is_staged
+        and participant.can_evaluate(sql)
+        and not _reads_changed_reference(connections, planned)
+    ):
+        # A condition that no shard can meet is still checked by one, which also knows the columns of RETURNING.
+        shards, returning = planned.routes[0].shards or (0,), planned.parts.returning is not None
+        return combined(verb, participant.execute(table, shards, sql, parameters, returning=returning))
     check_parameters(planned.text, parameters)
     with numbered_from(sql):
         target = _judged_target(gateway, connections, planned, parameters)
@@ -211,7 +219,7 @@ def _elsewhere(
                 connections, connections.gateway, whole, parameters, verb, returning=_returns(sql)
             )
     except ProgrammingError as error:
-        known = {table.name.lower() for table in gateway.catalog.ready_tables()}
+        known = {table.name.lower() for table in gateway.catalog.listed_tables()}
         named = any(lexeme.identifier.lower() in known for lexeme in significant(sql))
         if error.sqlstate == "42601" or not named or parse_change(sql) is not None:
             raise
@@ -219,38 +227,6 @@ def _elsewhere(
             f"this form of {verb} is not supported for a sharded table",
             hint="Assign each column separately: SET column = value.",
         ) from None
-
-
-def _alone(
-    gateway: Gateway,
-    connections: SessionConnections,
-    planned: PlannedChange,
-    sql: str,
-    parameters: Parameters,
-) -> Result:
-    """Run the user's own text on each shard, with one value for `now()` on all."""
-    verb, returning = planned.parts.verb, planned.parts.returning is not None
-    # A condition that no shard can meet is still judged by one, which also knows the columns of RETURNING.
-    numbers = [planned.table.placements[shard] for shard in planned.routes[0].shards or (0,)]
-    results: list[Row] = []
-    columns: tuple[Column, ...] = ()
-    count = 0
-    settings = settings_for(gateway, connections, planned.table, sql, parameters)
-    with connections.transactions.atomic(numbers) as writers:
-        text = with_values(next(iter(writers.values())).connection, sql)
-        operation = Operation(text.sql, parameters, settings=settings)
-        for number, writer in writers.items():
-            with work(CHANGE, number) as done:
-                outcome = run_whole(
-                    connections, writer.connection, text, parameters, verb, returning=returning
-                )
-                done.rows = outcome.rowcount
-            if outcome.rowcount:
-                writer.record(operation)
-            columns = outcome.columns
-            results += outcome.fetchall()
-            count += outcome.rowcount
-    return Result(columns, f"{verb} {count}", rows=results, rowcount=count)
 
 
 def _routes_of_rows(
@@ -275,10 +251,10 @@ def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> Planne
     """How an UPDATE, DELETE or MERGE runs; None if it is not about a table of the catalog, or not readable."""
     text = number_parameters(sql)
     parts = parse_change(text)
-    table = gateway.find_table(parts.target) if parts is not None else None
+    table = gateway.find_placed(parts.target) if parts is not None else None
     if parts is None or table is None:
         return None
-    analysis = analyse(text, gateway.catalog)
+    analysis = analyse(text, gateway.placed)
     target = _target(analysis) if analysis is not None else None
     if analysis is not None and target is None and len(parts.target) == 1:
         return None  # A common table expression has the table's name, and cannot be changed.
@@ -288,6 +264,8 @@ def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> Planne
     conditions = collect(analysis, Collations(gateway.asking).has)
     across = _why_not_alone(gateway, analysis, target, conditions, parts)
     route = routers(analysis, conditions)[target].route(parameters)
+    if across == _DIFFERS and len(route.shards) < 2 and may_run_on_one_shard(gateway, table, text):
+        across = None
     pinned = by_unique = moved = None
     if across in (None, _DIFFERS) and len(analysis.refs) == 1:
         # What the rows of other keys say may change until the locks of these are held.
@@ -350,6 +328,8 @@ def _why_not_alone(
         return "it calls a macro, which may read rows of other shards"
     if analysis.others:
         return f"the shards cannot access {', '.join(dict.fromkeys(analysis.others))}"
+    if not all(is_beside(ref.table, target.table) for ref in analysis.refs):
+        return "it reads a table that is stored on other nodes"
     if target.table.is_reference:
         if not all(ref.table.is_reference for ref in analysis.refs):
             return "a write to a reference table cannot read sharded tables locally"
@@ -370,7 +350,7 @@ def _returns(sql: str) -> bool:
 
 def truncated_tables(gateway: Gateway, sql: str) -> list[Table]:
     """The tables of the catalog that a TRUNCATE names."""
-    found = [gateway.find_table(name) for name in truncated_names(sql) or ()]
+    found = [gateway.find_placed(name) for name in truncated_names(sql) or ()]
     return [table for table in found if table is not None]
 
 
@@ -380,23 +360,13 @@ def _truncate(gateway: Gateway, connections: SessionConnections, sql: str) -> Re
     for text in (
         [sql]
         if names is None
-        else [on_one("TRUNCATE", name) for name in names if gateway.find_table(name) is None]
+        else [on_one("TRUNCATE", name) for name in names if gateway.find_placed(name) is None]
     ):
         # Temporary tables, or such as there are none.
         connection = duck.execute(connections.gateway, text)
         count += duck.guarded(connection.fetchall)[0][0]
     for table in truncated_tables(gateway, sql):
-        count += _truncate_one(connections, table)
+        participant, text = participant_of(gateway, connections, table), f"DELETE FROM {user_table(table)}"
+        results = participant.execute(table, _all_shards(table), text, None, returning=False)
+        count += sum(result.rowcount for result in results)
     return Result((), "TRUNCATE", rowcount=count)
-
-
-def _truncate_one(connections: SessionConnections, table: Table) -> int:
-    """Take all rows of a table away; how many there were."""
-    count = 0
-    with connections.transactions.atomic(table.homes) as writers:
-        for shard, number in enumerate(table.placements):
-            with work(CHANGE, number) as done:
-                connection = writers[number].execute(f"DELETE FROM {shard_table(table, shard)}")
-                done.rows = duck.guarded(connection.fetchall)[0][0]
-            count += done.rows
-    return count

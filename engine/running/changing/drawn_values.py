@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from ...errors import Error
 from ...lazy import dataclass
@@ -29,7 +30,7 @@ Ask = Callable[[str], Sequence[str | None]]
 """Gives the one column of a query."""
 
 _MOST_ROWS = 256
-_LONGEST_TEXT = 1 << 16
+LONGEST_TEXT = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,13 +87,12 @@ def keys_drawn(context: Context, statement: Statement) -> Iterator[Statement]:
     """A change, with its shard keys if it inserts a few rows and draws nothing else. Raises errors.Error."""
     text = statement.text
     may_draw = statement.kind is StatementKind.INSERT and context.gateway.catalog.sequences
-    parts = parse_insert(text) if may_draw and len(text) <= _LONGEST_TEXT else None
-    found = None if parts is None else _drawing_keys(context, parts)
+    parts = parse_insert(text) if may_draw and len(text) <= LONGEST_TEXT else None
+    found = None if parts is None else drawing_keys(context, parts)
     if parts is None or found is None:
         yield statement
         return
-    connection = context.connections.gateway
-    written = found.written(parts, text, lambda query: [one for (one,) in duck.rows(connection, query)])
+    written = found.written(parts, text, partial(_draw, context))
     try:
         yield statement.in_words(written)
     except Error as error:
@@ -102,10 +102,20 @@ def keys_drawn(context: Context, statement: Statement) -> Iterator[Statement]:
         raise
 
 
-def _drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
-    """The rows, if each draws its shard key, and nothing depends on when it does."""
-    table = context.gateway.find_table(parts.name) if parts.is_values and not parts.prefix else None
-    if table is None or len(table.shard_key) != 1 or "currval" in f"{parts.body} {parts.tail}".lower():
+def _draw(context: Context, query: str) -> list[str | None]:
+    if context.connections.transactions.is_remote:
+        # As a statement it finds the primary, and the values are reserved before a group commits them.
+        return [one for (one,) in context.run_for(None, query).fetchall()]
+    return [one for (one,) in duck.rows(context.connections.gateway, query)]
+
+
+def drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
+    """The rows, if each draws its shard key, and nothing depends on when it does.
+
+    For a distributed table it may be any one column, since only the primary could run the statement otherwise.
+    """
+    table = context.gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
+    if table is None or "currval" in f"{parts.body} {parts.tail}".lower():
         return None
     described = described_columns(context.gateway, table)
     found = listed(described, parts)
@@ -113,12 +123,12 @@ def _drawing_keys(context: Context, parts: InsertParts) -> Listed | None:
         return None
     ((expression, _),) = found.counts
     names = [name.lower() for name in found.names or (one.column.name for one in described.insertable)]
-    key = table.shard_key[0].lower()
+    key = table.shard_key[0].lower() if len(table.shard_key) == 1 else ""
     is_key = key in names and not any(isinstance(row[names.index(key)], str) for row in found.rows)
     is_one_call = len(Reader(expression).lexemes) == len(("nextval", "(", "name", ")")) and sequence_names(
         expression
     )
-    return found if is_key and is_one_call else None
+    return found if (is_key or table.is_distributed) and is_one_call else None
 
 
 def left_to_sequences(described: Described, named: Sequence[str] | None) -> list[Insertable]:

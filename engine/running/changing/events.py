@@ -12,6 +12,7 @@ from ...catalog.triggers import Trigger, triggers_of
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
+from ...participants.lookup import participant_of
 from ...sql.change import parse_change
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
@@ -21,6 +22,7 @@ from ...sql.several import on_one, truncated_names
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...types import quote_identifier
+from ..context import Context
 
 _EVENTS = {
     StatementKind.INSERT: ("INSERT", "INSERT 0"),
@@ -127,6 +129,23 @@ class Event:
 _BY_STATEMENT = "Use a FOR EACH STATEMENT trigger with a REFERENCING clause."
 
 
+def has_steps(context: Context, statement: Statement) -> bool:
+    """Whether a write fires triggers, or its shards cannot evaluate its RETURNING."""
+    if has_triggers(context.gateway, statement):
+        return True
+    remote = context.connections.remote
+    if remote is None or "returning" not in statement.text.lower() or remote.can_evaluate(statement.text):
+        return False
+    return any(is_returned_here(context, event) for event in events_of(context.gateway, statement))
+
+
+def is_returned_here(context: Context, event: Event) -> bool:
+    """Whether the coordinator has to evaluate RETURNING, over the written rows."""
+    return not participant_of(context.gateway, context.connections, event.table).can_evaluate(
+        event.returning or ""
+    )
+
+
 def has_triggers(gateway: Gateway, statement: Statement) -> bool:
     """Whether a change fires any."""
     known = gateway.shared(TableTriggers).by_table()
@@ -162,7 +181,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
 
 def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
     several = truncated_names(statement.text) if statement.kind is StatementKind.TRUNCATE else None
-    found = [gateway.find_table(name) for name in several or [name_of_target(statement.text) or ()] if name]
+    found = [gateway.find_placed(name) for name in several or [name_of_target(statement.text) or ()] if name]
     return list({table.key: table for table in found if table is not None}.values())
 
 

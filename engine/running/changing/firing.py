@@ -31,7 +31,7 @@ from ..permitting.triggers import check_may_fire
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
 from .copying import as_insert
-from .events import Event, events_of
+from .events import Event, events_of, is_returned_here
 from .keys.keeping import working
 from .row_triggers import for_all_rows
 from .steps import Step, empty_like, into, one_transaction, passed_table
@@ -89,7 +89,7 @@ class _Steps:
     def change(self, statement: Statement, parameters: Parameters) -> Result:
         """Run a change with its triggers."""
         events = self._begin(statement)
-        if not any(event.passes_rows for event in events):
+        if not any(event.passes_rows or is_returned_here(self.context, event) for event in events):
             result = self.step(self.context, statement, parameters)
             for event in events:
                 self._fire(event, "AFTER")
@@ -145,6 +145,8 @@ class _Steps:
         events = [] if is_about_temporary(context, statement.text) else events_of(context.gateway, statement)
         if not events:
             # DuckDB changes such a table itself, or says that there is none.
+            if (remote := context.connections.remote) is not None:
+                statement, parameters = self.stack.enter_context(remote.fetching(statement, parameters, None))
             query = f"WITH duckraft_changed AS ({statement.text}\n) FROM duckraft_changed"
             with changing_own(context):
                 context.connections.transactions.show_own(query)

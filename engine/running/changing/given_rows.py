@@ -1,7 +1,7 @@
 """The rows that an INSERT gives, with the names, types and defaults of the columns that they are for.
 
 DuckDB judges a statement, and fills in the defaults of a VALUES list, by a temporary table that is like the target.
-Leaves to others: where the rows go (`insert.py`, `running/grouped`).
+Leaves to others: where the rows go (`insert.py`).
 """
 
 from __future__ import annotations
@@ -12,12 +12,14 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...gateway.composed import Composed, at_position, shown_as
+from ...gateway.gateway import Gateway
 from ...results.result import columns_of
 from ...sql.insert import InsertParts
 from ...sql.parameters import parameters_in
+from ...sql.reader import Reader
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier
-from .columns import Insertable, column_of
+from .columns import Insertable, column_of, insertable_columns
 
 STAGING = "__duckraft_staging"
 
@@ -94,3 +96,25 @@ def with_defaults(given: Sequence[Column], count: int, columns: Sequence[Inserta
         for at, column in enumerate(given)
     )
     return f"SELECT {casts} FROM ({query}\n)"
+
+
+def typed_rows(gateway: Gateway, parts: InsertParts) -> list[str] | None:
+    """The rows of a VALUES list as select lists of the types of their columns; None if they do not fit these."""
+    table = gateway.find_placed(parts.name)
+    known = {one.column.name.lower(): one for one in insertable_columns(gateway, table)} if table else {}
+    columns = [known.get(name.lower()) for name in parts.columns or known]
+    reader = Reader(parts.body)
+    found = []
+    for first, end in reader.listed((reader.find(0, "VALUES") or 0) + 1, reader.end):
+        spans = reader.listed(first + 1, end - 1)
+        if reader.closing(first) != end - 1 or len(spans) != len(columns):
+            return None
+        casts = []
+        for span, column in zip(spans, columns, strict=True):
+            if column is None:
+                return None
+            value = reader.value(*span)
+            text = value.text if value is not None else column.default or "NULL"
+            casts.append(f"CAST(({text}\n) AS {column.column.type})")
+        found.append(", ".join(casts))
+    return found

@@ -15,11 +15,9 @@ from ...catalog.model import Table
 from ...gateway.collations import Collations
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
+from ...participants.interface import ROW
 from ...shards.definitions import keys_of
 from ...types import Column, quote_identifier
-
-ROW = '"duckraft row"'
-"""The column with DuckDB's number of a row on its shard."""
 
 SEEN = '"duckraft seen"'
 """The staged column with the number under which the gateway has seen a row."""
@@ -52,7 +50,7 @@ class Identity:
 
     @property
     def staged(self) -> list[tuple[str, str]]:
-        """(name, type) of the staged columns by which `located` finds a row."""
+        """(name, type) of the staged columns by which `matched` finds a row."""
         old = [(old_name(column.name), column.type) for column in self.columns]
         return [*old, (SEEN, "BIGINT")] if self.by_number else old
 
@@ -74,17 +72,26 @@ def old_name(column: str) -> str:
     return quote_identifier(f"duckraft old {column}")
 
 
-def located(identity: Identity, source: str, target: str, changing: str) -> str:
+def matched(
+    identity: Identity, source: str, target: str, changing: str, names: tuple[str, str]
+) -> tuple[str, str]:
+    """A relation with the rows of `source`, and the condition that joins each to the row of the table that it means.
+
+    names: the aliases of the two in that join. The other arguments are those of `_located`.
+    """
+    given, here = names
+    if identity.unique:
+        same = (f"{given}.{old_name(name)} = {here}.{quote_identifier(name)}" for name in identity.names)
+        return f"{source} AS {given}", " AND ".join(same)
+    return f"({_located(identity, source, target, changing)}) AS {given}", f"{given}.{ROW} = {here}.rowid"
+
+
+def _located(identity: Identity, source: str, target: str, changing: str) -> str:
     """A query for the rows of `source` with ROW, the number of the row that each means, NULL for new rows.
 
-    source: has the columns `old_name` of the identity. target: the full name of the table. changing: a condition on
-    `given`, the source, for the rows that mean one of the table.
+    The identity is not unique. source: has the columns `old_name` of the identity. target: the table, with its
+    `rowid`. changing: a condition on `given`, the source, for the rows that mean one of the table.
     """
-    if identity.unique:
-        same = " AND ".join(
-            f"given.{old_name(name)} = here.{quote_identifier(name)}" for name in identity.names
-        )
-        return f"SELECT given.*, here.rowid AS {ROW} FROM {source} given LEFT JOIN {target} here ON {same}"
     values = _Values.of(identity)
     is_other = f"here.{ROW} NOT IN (SELECT {SEEN} FROM given WHERE {SEEN} IS NOT NULL)"
     orders = (f"given.{SEEN}", f"{is_other}, here.{ROW}") if identity.by_number else ("", "")

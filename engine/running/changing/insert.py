@@ -19,21 +19,20 @@ from ...catalog.model import Table
 from ...gateway.composed import Composed, at_position, check, execute, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.recording import CHANGE, work
+from ...participants.interface import combined
+from ...participants.lookup import participant_of
+from ...participants.statements import run_whole
 from ...planner.analysis import Analysis, analyse
 from ...planner.comparison import Constant, constant_of
-from ...results.result import Result, columns_of
+from ...results.result import Result
 from ...sharding import SpreadStrategy
-from ...shards.names import shard_table
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import InsertParts, parse_conflict, parse_insert
-from ...sql.parameters import check_parameters, parameters_in
+from ...sql.parameters import check_parameters
 from ...sql.sequences import draws
-from ...storage import duck
-from ...storage.operations import Operation
 from ...types import Column, Parameters, quote_identifier
 from ..reading.memory import room_for
-from .columns import drawing_defaults, insertable_columns, row_count
+from .columns import drawing_defaults, insertable_columns
 from .conflict import (
     as_update,
     check_repeated,
@@ -46,14 +45,12 @@ from .conflict import (
 )
 from .dealt import MOST_ROWS, DealtRows, Turns
 from .given_rows import STAGING, cast_query, given_columns, staging, with_names
-from .instants import with_values
-from .job import Load
+from .job import Load, without_returning
 from .keys.conflicts import keep_first, kept_conflict, without_conflicts
 from .load import load
 from .pinned import PinnedRows
 from .repeated import tell_repeated
-from .replaying import may_run_again, settings_for, unsteady_defaults
-from .whole import run_whole
+from .replaying import may_run_on_one_shard, unsteady_defaults
 
 
 def run_insert(
@@ -71,7 +68,7 @@ def _insert(
     gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters, turn: int | None
 ) -> Result:
     parts = parse_insert(sql)
-    table = gateway.find_table(parts.name) if parts is not None else None
+    table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         # Not one of our tables: a temporary one, or DuckDB's own error.
         connections.transactions.show_own(sql)
@@ -83,17 +80,12 @@ def _insert(
     must_differ = connections.refuses_repeated_keys and parts.updates_several
     shard = turn if turn is not None else values_shard(gateway, table, parts, sql, parameters)
     is_staged = connections.transactions.keys.on_staged is not None
-    shard = None if must_differ or is_staged else shard
-    if shard is not None:
-        with connections.transactions.atomic([shard]) as writers, work(CHANGE, shard) as done:
-            writer = writers[shard]
-            text = with_values(writer.connection, sql)
-            result = run_whole(
-                connections, writer.connection, text, parameters, "INSERT 0", returning=parts.returning
-            )
-            settings = settings_for(gateway, connections, table, sql, parameters)
-            writer.record(Operation(text.sql, parameters, settings=settings))
-            done.rows = result.rowcount
+    participant = participant_of(gateway, connections, table)
+    if shard is not None and not must_differ and not is_staged and participant.can_evaluate(sql):
+        shards = [table.placements.index(shard)]
+        result = combined(
+            "INSERT 0", participant.execute(table, shards, sql, parameters, returning=parts.returning)
+        )
         if parts.updates_several and result.rowcount < parts.listed_rows:
             check_listed(gateway, connections, sql, parameters)
         return result
@@ -109,15 +101,16 @@ def _insert(
         kept = kept_conflict(gateway, table, parts)
         if kept and parts.verb == "INSERT OR REPLACE INTO":
             parts = as_update(parts, columns, kept[0].columns)
-        conflict = computed_conflict(
-            gateway, table, parts, is_needed=is_staged or (bool(kept) and not parts.ignores)
+        is_needed = (bool(kept) and not parts.ignores) or not participant.can_evaluate(
+            without_returning(parts.tail)
         )
+        conflict = computed_conflict(gateway, table, parts, is_needed=is_staged or is_needed)
         rows = f"temp.{STAGING}"
         is_staged = parts.is_values or must_differ or conflict is not None or bool(kept)
         if is_staged:
             execute(connection, target, parameters)
         if kept and parts.ignores:
-            parts = without_conflicts(connections, kept, parts, rows)
+            parts = without_conflicts(connections, participant, kept, parts, rows)
         elif kept:
             tell_repeated(
                 connections,
@@ -147,7 +140,7 @@ def check_listed(gateway: Gateway, connections: SessionConnections, sql: str, pa
     """Tell whether the VALUES list of an INSERT that was run as it stands had several rows with one key."""
     text = number_parameters(sql)
     parts = parse_insert(text)
-    table = gateway.find_table(parts.name) if parts is not None else None
+    table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         return
     with staging(connections.gateway, table, insertable_columns(gateway, table), parts) as target:
@@ -163,7 +156,7 @@ def values_shard(
     parameters: Parameters,
 ) -> int | None:
     """The database's shard that can run an INSERT of a VALUES list by itself; None if there is no one certain."""
-    if not (parts.is_values and may_run_again(gateway, table, sql)):
+    if not (parts.is_values and may_run_on_one_shard(gateway, table, sql)):
         return None
     if table.is_reference:
         if mixes_up(parts, parts.listed_rows) or _runs_alone(gateway, table, parts, sql) is None:
@@ -194,7 +187,7 @@ def pinned_values(
         return None
     if isinstance(table.strategy, SpreadStrategy):
         count = len(values.expressions)
-        runs_again = count <= MOST_ROWS and may_run_again(gateway, table, sql)
+        runs_again = count <= MOST_ROWS and may_run_on_one_shard(gateway, table, sql)
         return DealtRows(table, gateway.shared(Turns), count) if runs_again else None
     names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
     return keys_of_values(table, names, values)
@@ -223,7 +216,7 @@ def _runs_alone(gateway: Gateway, table: Table, parts: InsertParts, sql: str) ->
         return None
     if kept_conflict(gateway, table, parts):
         return None
-    analysis = analyse(sql, gateway.catalog)
+    analysis = analyse(sql, gateway.placed)
     if analysis is None or len(analysis.refs) != 1 or analysis.others:
         return None
     if gateway.catalog.sequences:
@@ -262,23 +255,16 @@ def _job(
 
 def load_all(gateway: Gateway, connections: SessionConnections, job: Load) -> Result:
     """Deal the rows out, all or none. Raises errors.Error."""
+    participant = participant_of(gateway, connections, job.table)
     if isinstance(job.table.strategy, SpreadStrategy):
-        with gateway.asking() as connection:
-            job = replace(job, dealt=row_count(connection, job.table))
+        job = replace(job, dealt=participant.turn(job.table))
     if gateway.catalog.sequences:
         job = _with_drawn_defaults(gateway, job)
-    job = replace(job, settings=settings_for(gateway, connections, job.table, job.tail, job.parameters))
-    with connections.transactions.atomic(job.table.homes) as writers:
-        by_shard = {shard: writers[number] for shard, number in enumerate(job.table.placements)}
-        with room_for(gateway, connections, job.query, job.parameters):
-            loaded = load(connections, by_shard, job)
+    with room_for(gateway, connections, job.query, job.parameters):
+        loaded = load(connections, participant, job)
     if loaded.lost:
         tell_repeated(connections, job.table, job.unique, loaded.lost)
-    tag = f"INSERT 0 {loaded.count}"
-    if not job.returning:
-        return Result((), tag, rowcount=loaded.count)
-    columns = loaded.columns or _returned_columns(connections, job)
-    return Result(columns, tag, rows=loaded.returned, rowcount=loaded.count)
+    return Result(loaded.columns, f"INSERT 0 {loaded.count}", rows=loaded.returned, rowcount=loaded.count)
 
 
 def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:
@@ -294,13 +280,3 @@ def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:
         columns=(*job.columns, *(one.column.name for one in drawn)),
         query=f"SELECT *, {values} FROM ({job.query}\n)",
     )
-
-
-def _returned_columns(connections: SessionConnections, job: Load) -> tuple[Column, ...]:
-    """The columns of RETURNING where no row was there to return."""
-    connection = connections.shard(job.table.placements[0])
-    names = ", ".join(quote_identifier(name) for name in job.columns)
-    empty = f"SELECT {names} FROM {shard_table(job.table, 0)} LIMIT 0"
-    sql = f"{job.verb} {shard_table(job.table, 0)}{job.target_alias} ({names}) {empty} {job.tail}"
-    duck.execute(connection, sql, parameters_in(job.tail, job.parameters))
-    return columns_of(connection)

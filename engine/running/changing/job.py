@@ -11,14 +11,12 @@ from typing import Any
 from ...catalog.model import Table
 from ...errors import NoShardError
 from ...lazy import dataclass
+from ...participants.interface import Write
 from ...sharding.values import sql_literal
 from ...shards.names import shard_table
 from ...sql.lexer import Kind, significant
-from ...sql.parameters import parameters_in
-from ...storage.operations import Operation
-from ...storage.rows import ROWS_NAME, Rows
-from ...storage.settings import Settings
 from ...types import Column, Parameters, Row, quote_identifier
+from .columns import column_of
 from .returned import hash_of
 
 SHARD = "__duckraft_shard"
@@ -34,7 +32,6 @@ class Load:
     told_by: the columns that tell the rows of RETURNING apart where a shard mixes them up, see `returned.py`.
     unique: where rows in conflict change others, the columns of the key; of several rows with one, the first counts.
     has_condition: whether others may be left out as well.
-    settings: with which its operations are to run again.
     """
 
     table: Table
@@ -49,7 +46,6 @@ class Load:
     unique: tuple[str, ...] = ()
     has_condition: bool = False
     dealt: int = 0
-    settings: Settings = ()
 
     @property
     def keeps_first(self) -> bool:
@@ -59,20 +55,19 @@ class Load:
         """
         return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
 
-    def insert_sql(self, shard: int, rows: str) -> str:
-        """The INSERT into one shard. rows: the query that gives its rows."""
-        columns = ", ".join(quote_identifier(name) for name in self.columns)
-        target = shard_table(self.table, shard) + self.target_alias
-        mark = f", {hash_of(self.told_by)}" if self.told_by else ""
-        return f"{self.verb} {target} ({columns}) {rows} {self.tail}{mark}"
+    @property
+    def write(self) -> Write:
+        """The INSERT that each shard runs for its rows."""
+        conflict = without_returning(self.tail)
+        names = ", ".join(map(quote_identifier, self.columns))
 
-    def operation(self, shard: int, rows: Rows) -> Operation:
-        """The INSERT of some rows into one shard, as it is written to the log: without RETURNING."""
-        tail = without_returning(self.tail)
-        columns = ", ".join(quote_identifier(name) for name in self.columns)
-        target = shard_table(self.table, shard) + self.target_alias
-        sql = f"{self.verb} {target} ({columns}) SELECT * FROM {ROWS_NAME} {tail}".rstrip()
-        return Operation(sql, parameters_in(tail, self.parameters), rows, self.settings)
+        def sql(shard: int, rows: str) -> str:
+            target = shard_table(self.table, shard) + self.target_alias
+            return f"{self.verb} {target} ({names}) SELECT * FROM {rows} {conflict}".rstrip()
+
+        returning = self.tail[len(conflict) :] + (f", {hash_of(self.told_by)}" if self.told_by else "")
+        columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
+        return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)
 
     def numbered_query(self) -> str:
         """The query with each row's shard number beside it, NULL for a row without a shard. Not for spread tables."""
@@ -92,7 +87,7 @@ class Loaded:
 
     count: int
     returned: list[Row]
-    columns: tuple[Column, ...]
+    columns: Sequence[Column]
     lost: int = 0
 
 

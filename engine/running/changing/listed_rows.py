@@ -44,7 +44,7 @@ def run_listed(
         return None
     if parts.prefix or parts.alias or parts.by_name or parts.tail:
         return None
-    table = context.gateway.find_table(parts.name)
+    table = context.gateway.find_placed(parts.name)
     if table is None or (context.temporaries and temporary.hides(context, short)):
         return None
     columns = {one.column.name.lower(): one.column for one in insertable_columns(context.gateway, table)}

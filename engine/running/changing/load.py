@@ -1,7 +1,7 @@
 """Rows into shards, in bulk: one pass over a query's rows, dealt to one writer per shard as Arrow.
 
 A reader runs the query and cuts each batch (`scatter.py`); a bounded queue leads to each shard's writer, a thread that
-inserts what arrives through the session's connection to that shard.
+inserts what arrives through the table's participant.
 Promises: memory is bounded by the queues; the first error of any reader or writer stops them all and is raised; whether
 anything is kept is decided by the caller's transactions, which the writers work in.
 Leaves to others: the query (`insert.py`, `copying.py`, `running/defining/tables.py`), the transactions
@@ -13,7 +13,6 @@ from __future__ import annotations
 import contextvars
 import queue
 import threading
-import weakref
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
@@ -21,13 +20,13 @@ from typing import TYPE_CHECKING
 from ...errors import NoShardError
 from ...gateway.connections import SessionConnections
 from ...gateway.recording import CHANGE, Work, work
+from ...participants.interface import Loader, Participant
 from ...sharding import SpreadStrategy
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...storage.arriving import arriving
-from ...storage.rows import CHUNK_BYTES, ROWS_NAME, arrow_rows, compact, parts
+from ...storage.rows import CHUNK_BYTES, ROWS_NAME
 from ...threads import start_thread
-from ...transactions.writer import ShardWriter
 from ..reading.memory import limit_bytes
 from .job import Load, Loaded, no_shard
 from .repeated import repeated_rows
@@ -56,14 +55,16 @@ _LEAST_BYTES = 1 << 18
 """Of a batch or a chunk, however short memory is."""
 
 
-def load(connections: SessionConnections, writers: dict[int, ShardWriter], job: Load) -> Loaded:
-    """Run the job. writers: by shard number of the table. Raises errors.Error."""
+def load(connections: SessionConnections, participant: Participant, job: Load) -> Loaded:
+    """Run the job. Raises errors.Error."""
     if job.returning or must_be_staged(job.table):
-        return load_staged(connections, writers, job)
+        return load_staged(connections, participant, job)
     reader = connections.gateway
     failed = threading.Event()
-    batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(writers))
-    lanes = {shard: _Lane(shard, writer, job, failed, chunk_bytes) for shard, writer in writers.items()}
+    shards = range(len(job.table.placements))
+    batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(shards))
+    loader = participant.loader(job.write, chunk_bytes)
+    lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
     with connections.snapshots.one_moment(), ExitStack() as order:
         instance = connections.instance
         give_up_order = (
@@ -72,7 +73,7 @@ def load(connections: SessionConnections, writers: dict[int, ShardWriter], job: 
         _feed(_batches(reader, job, batch_bytes), lanes, failed, give_up_order)
     _check(lanes.values())
     return Loaded(
-        sum(lane.count for lane in lanes.values()), [], (), sum(lane.lost for lane in lanes.values())
+        sum(lane.count for lane in lanes.values()), [], (), sum(lane.lost(reader) for lane in lanes.values())
     )
 
 
@@ -207,23 +208,22 @@ def _check(lanes: Iterable[_Lane]) -> None:
         errors.clear()
 
 
+class _AbandonedError(Exception):
+    """The reader or another lane has failed, so the rows that have arrived are not to be written."""
+
+
 class _Lane:
     """The queue and the writer thread of one shard; the thread starts with the first batch."""
 
-    def __init__(
-        self, shard: int, writer: ShardWriter, job: Load, failed: threading.Event, chunk_bytes: int
-    ) -> None:
+    def __init__(self, shard: int, loader: Loader, job: Load, failed: threading.Event) -> None:
         self.count = 0
-        self.lost = 0
-        """Rows that did not count, because one before them had their key."""
+        self._given = 0
         self.error: BaseException | None = None
         self._shard = shard
-        self._connection = writer.connection
-        self._writer = writer
+        self._loader = loader
         self._job = job
         self._queue: queue.Queue[pa.RecordBatch | None] = queue.Queue(QUEUED_BATCHES)
         self._failed = failed
-        self._chunks = _Chunks(shard, job, writer, chunk_bytes) if writer.recording else None
         self._keys: list[pa.RecordBatch] = []
         """The unique columns of its rows, where these must be counted."""
         self._thread: threading.Thread | None = None
@@ -254,68 +254,30 @@ class _Lane:
         if self._thread is not None:
             self._thread.join()
 
+    def lost(self, connection: duck.Connection) -> int:
+        """How many rows did not count, because one before them had their key."""
+        lost = self._given - self.count if self._job.unique else 0
+        if not (lost and self._job.has_condition):
+            return lost
+        with arriving(connection, ROWS_NAME, self._keys[0].schema, self._keys):
+            return repeated_rows(connection, ROWS_NAME, self._job.unique)
+
     def _write(self, schema: pa.Schema) -> None:
         job = self._job
-        sql = job.insert_sql(self._shard, f"SELECT * FROM {ROWS_NAME}")
         try:
             with work(CHANGE, job.table.placements[self._shard]) as done:
-                batches = _arriving(self._queue, self._failed, done, self._chunks)
+                batches = _arriving(self._queue, self._failed, done)
                 if job.has_condition:
                     batches = _with_keys_kept(batches, job.unique, self._keys)
-                with arriving(self._connection, ROWS_NAME, schema, batches):
-                    duck.execute(self._connection, sql, parameters_in(job.tail, job.parameters))
-                    self.count = duck.guarded(self._connection.fetchall)[0][0]
-                if job.unique:
-                    self.lost = done.rows - self.count
-                done.rows = self.count
-            if self.lost and job.has_condition:
-                keys = self._keys
-                with arriving(self._connection, ROWS_NAME, keys[0].schema, iter(keys)):
-                    self.lost = repeated_rows(self._connection, ROWS_NAME, job.unique)
-            self._writer.changed = True
-            if self._chunks is not None:
-                self._chunks.finish()
+                self.count = self._loader(self._shard, schema, batches)
+                self._given, done.rows = done.rows, self.count
+        except _AbandonedError as error:
+            error.__traceback__ = error.__context__ = None
         except BaseException as error:  # Raised again by `load`, in the thread that waits for this one.
             # Without the frames of this thread, which know the rows: DuckDB holds these as long as somebody does.
             error.__context__ = None
             self.error = error.with_traceback(None)
             self._failed.set()
-
-
-class _Chunks:
-    """The rows of a lane as operations, each of as many rows as a chunk may have.
-
-    Where rows with one key may be among them, all are one operation: from one statement to the next, a later row would
-    meet an earlier one as a row of the table.
-    """
-
-    def __init__(self, shard: int, job: Load, writer: ShardWriter, most_bytes: int) -> None:
-        self._most_bytes = most_bytes
-        self._shard = shard
-        self._job = job
-        # A writer knows its connection, which knows the rows that it reads, which know these chunks: a circle through
-        # C++ that Python could not free.
-        self._writer = weakref.ref(writer)
-        self._batches: list[pa.RecordBatch] = []
-        self._size = 0
-
-    def add(self, batch: pa.RecordBatch) -> None:
-        """Take rows that are on their way to the shard."""
-        whole = self._job.keeps_first
-        for part in [compact(batch)] if whole else parts(compact(batch)):
-            if not whole and self._size + part.nbytes > self._most_bytes:
-                self.finish()
-            self._batches.append(part)
-            self._size += part.nbytes
-
-    def finish(self) -> None:
-        """Record what is left."""
-        if self._batches:
-            operation = self._job.operation(self._shard, arrow_rows(self._batches))
-            self._batches, self._size = [], 0
-            writer = self._writer()
-            if writer is not None:
-                writer.record(operation)
 
 
 def _with_keys_kept(
@@ -328,9 +290,9 @@ def _with_keys_kept(
 
 
 def _arriving(
-    batches: queue.Queue[pa.RecordBatch | None], failed: threading.Event, done: Work, chunks: _Chunks | None
+    batches: queue.Queue[pa.RecordBatch | None], failed: threading.Event, done: Work
 ) -> Iterator[pa.RecordBatch]:
-    """The batches of a lane. done: told of the time it waits for them. chunks: gets them too.
+    """The batches of a lane. done: told of the time it waits for them.
 
     It knows no connection: DuckDB holds it, and would never be freed in such a circle.
     """
@@ -339,12 +301,11 @@ def _arriving(
             with done.waiting():
                 batch = batches.get(timeout=_POLL_S)
         except queue.Empty:
-            if failed.is_set():
-                return
-            continue
+            if not failed.is_set():
+                continue
+        if failed.is_set():
+            raise _AbandonedError
         if batch is None:
             return
         done.rows += batch.num_rows
-        if chunks is not None:
-            chunks.add(batch)
         yield batch

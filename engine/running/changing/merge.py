@@ -16,6 +16,7 @@ from ...errors import IntegrityError, invariant
 from ...gateway.composed import Composed, execute
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
+from ...participants.interface import ROW
 from ...results.result import Result, columns_of
 from ...sql.change import Action, Clause, Match, Star, parse_change, relation_name
 from ...sql.reader import Piece
@@ -34,9 +35,8 @@ from .across import (
     value_column,
 )
 from .bare_names import SOURCE_ROW, qualifiers
-from .identity import ROW
 from .shadowing import with_one_side
-from .staged_change import STEP, numbered_rows, staging_table
+from .staged_change import STEP, staging_table
 from .unsteady import calls_unsteady_function
 
 _SOURCE = '"duckraft source"'
@@ -114,7 +114,7 @@ def _joined(connections: SessionConnections, target: Target, parameters: Paramet
         (False, True): "LEFT",
         (False, False): "INNER",
     }[(Match.BY_TARGET in matches, Match.BY_SOURCE in matches)]
-    rows = numbered_rows(connections, target.table, target.shards)
+    rows = target.participant.numbered(target.table, target.shards)
     pieces = [
         Piece(f" FROM ({rows}) AS {quote_identifier(target.alias)} {side} JOIN (", None),
         _given(parts.source),

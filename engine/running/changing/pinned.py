@@ -16,7 +16,7 @@ from typing import Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError
-from ...gateway.connections.write_target import Key, PinnedKey
+from ...gateway.connections.locked_rows import Key, PinnedKey, lock_order
 from ...lazy import dataclass
 from ...planner.comparison import Comparison, Constant, Operator, is_comparable
 from ...sharding import CANNOT_TELL
@@ -156,12 +156,6 @@ class PinnedRows:
                 for key_type, value in zip(self.types, values, strict=True)
             ]
         )
-
-
-def lock_order(pinned: PinnedKey) -> tuple[Any, ...]:
-    """What keys are sorted by, so that all changes lock them in one order: NULL compares with nothing."""
-    shard, key = pinned
-    return (shard, *((value is None, 0 if value is None else value) for value in key))
 
 
 def _choice(comparison: Comparison, key_type: str) -> Choice | None:

@@ -17,7 +17,7 @@ from uuid import UUID
 
 from ...catalog.model import Table
 from ...errors import NoShardError
-from ...gateway.connections.write_target import PinnedKey
+from ...gateway.connections.locked_rows import PinnedKey
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...sharding import CANNOT_TELL

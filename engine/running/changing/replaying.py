@@ -1,6 +1,7 @@
 """Whether a change may be written to the log as the user's own text, with what only the catalog and the shards know.
 
-Leaves to others: reading the text (`sql/determinism.py`), the values of `now()` and its like (`instants.py`).
+Leaves to others: reading the text (`sql/determinism.py`), the values of `now()` and its like
+(`participants/instants.py`).
 """
 
 from __future__ import annotations
@@ -8,13 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ...catalog.model import Table
-from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...sql.determinism import is_replayable, is_replayable_expression, mentions_time_zone, without_instants
+from ...sql.determinism import is_replayable, is_replayable_expression, without_instants
 from ...sql.insert import parse_insert
 from ...sql.lexer import significant
-from ...storage.settings import Settings, without_time
-from ...types import Parameters
 from .columns import Insertable, insertable_columns
 
 
@@ -40,6 +38,11 @@ def may_run_again(gateway: Gateway, table: Table, text: str) -> bool:
     return parts.columns is None or {*map(str.lower, unsteady)} <= {*map(str.lower, parts.columns)}
 
 
+def may_run_on_one_shard(gateway: Gateway, table: Table, text: str) -> bool:
+    """As `may_run_again`, for a text that a single shard gets. A replication group decides for itself what it logs."""
+    return (table.is_distributed and not table.is_reference) or may_run_again(gateway, table, text)
+
+
 def unsteady_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozenset[str]:
     """The names of the columns whose defaults may have another value another time."""
     own = own_names(gateway)
@@ -48,17 +51,3 @@ def unsteady_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozen
         for one in columns
         if one.default is not None and not is_replayable_expression(one.default, own)
     )
-
-
-def settings_for(
-    gateway: Gateway,
-    connections: SessionConnections,
-    table: Table,
-    text: str = "",
-    parameters: Parameters = None,
-) -> Settings:
-    """The settings with which an operation on a table is to run again. text: what of the user's is in it."""
-    found = connections.deviating(gateway.settings_version)
-    if found and not mentions_time_zone(text, (column.type for column in table.columns), parameters):
-        return without_time(found)
-    return found

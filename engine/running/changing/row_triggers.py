@@ -11,9 +11,8 @@ from ...errors import InternalError
 from ...gateway.gateway import Gateway
 from ...sql.change import ChangeParts, parse_change
 from ...sql.insert import InsertParts, parse_insert
-from ...sql.reader import Reader
 from ...types import quote_identifier
-from .columns import insertable_columns
+from .given_rows import typed_rows
 
 _ROW = '"duckraft fired"'
 _BODY = '"duckraft body"'
@@ -30,7 +29,7 @@ def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
     if deleted is None:
         raise InternalError(f"could not parse the body of {trigger}")
     # The row as one column, and beside it those of its columns that a bare name can mean in the body.
-    own, fired = gateway.find_table(deleted.target), gateway.find_table(trigger.table[1:])
+    own, fired = gateway.find_placed(deleted.target), gateway.find_placed(trigger.table[1:])
     taken = {row, *(column.name.lower() for column in own.columns)} if own else {row}
     columns = fired.columns if fired and deleted.source is None else ()
     bare = "".join(f", {quote_identifier(one.name)}" for one in columns if one.name.lower() not in taken)
@@ -41,34 +40,12 @@ def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
     target = ".".join(map(quote_identifier, parts.name))
     listed = "" if parts.columns is None else f"({', '.join(map(quote_identifier, parts.columns))})"
     head = f"{parts.verb} {target} {'BY NAME' * parts.by_name} {listed}"
-    values = _values(gateway, parts) if parts.is_values else None
+    values = typed_rows(gateway, parts) if parts.is_values else None
     if values is None:
         return f"{head} SELECT {_BODY}.* FROM {rows}, LATERAL ({parts.query}\n) AS {_BODY}"
     # No join, which would compute `nextval` and `random` once for all rows that are alike.
     query = " UNION ALL ".join(f"SELECT {one} FROM {rows}" for one in values)
     return f"{parts.prefix}{head} {query}"
-
-
-def _values(gateway: Gateway, parts: InsertParts) -> list[str] | None:
-    """The rows of a VALUES list as select lists of the types of their columns; None if they do not fit these."""
-    table = gateway.find_table(parts.name)
-    known = {one.column.name.lower(): one for one in insertable_columns(gateway, table)} if table else {}
-    columns = [known.get(name.lower()) for name in parts.columns or known]
-    reader = Reader(parts.body)
-    found = []
-    for first, end in reader.listed((reader.find(0, "VALUES") or 0) + 1, reader.end):
-        spans = reader.listed(first + 1, end - 1)
-        if reader.closing(first) != end - 1 or len(spans) != len(columns):
-            return None
-        casts = []
-        for span, column in zip(spans, columns, strict=True):
-            if column is None:
-                return None
-            value = reader.value(*span)
-            text = value.text if value is not None else column.default or "NULL"
-            casts.append(f"CAST(({text}\n) AS {column.column.type})")
-        found.append(", ".join(casts))
-    return found
 
 
 def _delete(parts: ChangeParts, body: str, rows: str) -> str:

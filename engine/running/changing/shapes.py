@@ -15,9 +15,9 @@ from dataclasses import replace
 from functools import lru_cache, partial
 
 from ...catalog.model import Table
-from ...gateway.connections.write_target import PinnedKey
+from ...constraints.kept import KeptKeys, TableKeys
+from ...gateway.connections.locked_rows import PinnedKey
 from ...gateway.gateway import Gateway
-from ...gateway.keys.kept import KeptKeys, TableKeys
 from ...lazy import dataclass
 from ...planner.comparison import Constant
 from ...sql.classify import StatementKind, begins_as_write
@@ -30,6 +30,7 @@ from ...types import Parameters
 from .columns import insertable_columns
 from .dealt import DealtRows
 from .dml import planned_change
+from .events import has_triggers
 from .insert import mixes_up, pinned_values
 from .keys.given import ListedRows
 from .keys.known_inserts import InsertedKeys
@@ -150,23 +151,28 @@ class WriteShapes:
 
     def find(self, text: str, parameters: Parameters) -> KnownWrite | None:
         """The write that a text is; None if its shape is not known, or it is none for the fast road."""
+        found = self.shape_of(text, has_parameters=parameters is not None)
+        return None if found is None else found[0].known(parameters, found[1])
+
+    def shape_of(self, text: str, *, has_parameters: bool = True) -> tuple[WriteShape, Sequence[str]] | None:
+        """The shape of a text and its literals, if it is known."""
         if not self._shapes or len(text) > LONGEST_TEXT or not begins_as_write(text):
             return None
         if text[-1:] == ";":
             text = text[:-1]
         # A text with parameters comes again as it is; one with literals seldom does.
-        found = fingerprint(text) if parameters is None else _remembered(text)
+        found = _remembered(text) if has_parameters else fingerprint(text)
         if found is None:
             return None
         version, shape = self._shapes.get(found[0], (0, None))
         if shape is None or version != self._gateway.catalog.version:
             return None
-        return shape.known(parameters, found[1])
+        return shape, found[1]
 
     def learn(self, text: str, parameters: Parameters) -> None:
         """Remember the shape of a statement that the database has run, if there is none yet.
 
-        The caller keeps definitions from changing. Raises errors.Error if DuckDB cannot be asked for the columns.
+        Raises errors.Error if DuckDB cannot be asked for the columns.
         """
         found = fingerprint(text) if len(text) <= LONGEST_TEXT and begins_as_write(text) else None
         if found is None:
@@ -193,10 +199,18 @@ class WriteShapes:
             found = self._change(text, parameters)
         else:
             return None
-        if found is None or self._targets.related(found.table):
+        if (
+            found is None
+            or self._targets.related(found.table)
+            or has_triggers(self._gateway, Statement(text))
+        ):
             return None
         breaks = self._gateway.shared(KeptKeys).of(found.table).broken_by(change := change_of(kind, text))
         if breaks:
+            if any(one.is_distributed for one in self._gateway.catalog.linked_with(found.table)):
+                return (
+                    None  # Values are locked in the groups that have been written, so the check comes last.
+                )
             keys = self._inserted_keys(found, text, breaks, markers) if change.only_inserts else None
             if keys is None:
                 return None
@@ -222,7 +236,7 @@ class WriteShapes:
 
     def _insert(self, text: str) -> WriteShape | None:
         parts = parse_insert(text)
-        table = None if parts is None else self._gateway.find_table(parts.name)
+        table = None if parts is None else self._gateway.find_placed(parts.name)
         if parts is None or table is None:
             return None
         pinned = pinned_values(self._gateway, table, parts, text)

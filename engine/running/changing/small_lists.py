@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any
 
-from ...gateway.connections.write_target import PinnedKey, WriteTarget
+from ...gateway.connections.locked_rows import PinnedKey, lock_order
 from ...gateway.recording import recording
 from ...lazy import dataclass
 from ...results.result import Result
@@ -22,8 +22,9 @@ from ...transactions.memtable import FLUSH_ROWS, PlainRow
 from ...transactions.transaction import HeldPart, State
 from ...types import Parameters
 from ..context import Context
-from .pinned import MOST_KEYS, lock_order
+from .pinned import MOST_KEYS
 from .plain_rows import PlainTarget, PlainTargets
+from .write_target import WriteTarget
 
 _VALUE = r"(?:-?0|'\?'|\?|\$\d++|(?i:null))"
 _ROW = rf"\(\s*+{_VALUE}(?>\s*+,\s*+{_VALUE})*+\s*+\)"

@@ -45,13 +45,15 @@ def run_list(context: Context, sql: str, parameters: Parameters) -> Result | Non
     """Run an INSERT of a few plain rows on several shards; None if it is none. Raises errors.Error."""
     if sql[:6].upper() != "INSERT" or not context.gateway.catalog.tables or context.has_own_macros:
         return None
+    if context.connections.transactions.is_remote:
+        return None
     from . import small_lists  # Late: it needs the planner.
 
     return small_lists.run_list(context, sql, parameters)
 
 
 def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
-    from ...gateway.connections.write_target import WriteTarget
+    from .write_target import WriteTarget
 
     shape = known.shape
     context.connections.wants_exact = None
@@ -59,7 +61,7 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
         from .whole import wants_exact
 
         context.connections.wants_exact = wants_exact(context.wants_returned, sql, shape.table)
-    context.execution.was_known, context.execution.shards = True, (known.shard,)
+    context.execution.was_known = True
     transactions = context.connections.transactions
     with transactions.changing(sql) as transaction:
         transaction.check_may_write(shape.verb)
@@ -67,6 +69,9 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
         if shape.catalog_version != context.gateway.catalog.version:
             transaction.is_counted = False
             return None  # Definitions have changed while it waited.
+        if shape.table.is_distributed:
+            return _run_as_written(context, known, sql, parameters)
+        context.execution.shards = (known.shard,)
         target = WriteTarget(shape.table, (known.shard,), known.keys)
         if shape.keys is None:
             transactions.lock([target])
@@ -94,6 +99,20 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
     return _exactly(context, result)
 
 
+def _run_as_written(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
+    """Have the participant run the text on the one shard, which takes its own fast path."""
+    from ...participants.interface import combined
+    from ...participants.lookup import participant_of
+
+    shape, table = known.shape, known.shape.table
+    participant = participant_of(context.gateway, context.connections, table)
+    if not participant.can_evaluate(sql):
+        return None
+    shards = [table.placements.index(known.shard)]
+    results = participant.execute(table, shards, sql, parameters, returning=shape.returning)
+    return _exactly(context, combined(shape.tag, results))
+
+
 def _hold(context: Context, known: KnownWrite, row: PlainRow, parameters: Parameters) -> bool:
     """Let a row wait for the end of the session's transaction; whether it does."""
     text = known.shape.row_text
@@ -119,7 +138,7 @@ def _plain(context: Context, known: KnownWrite, parameters: Parameters) -> Plain
 
 def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | None:
     """What is known of a statement, if its text alone says what it does, whichever session sends it."""
-    if not begins_as_write(sql) or not context.gateway.catalog.tables:
+    if not begins_as_write(sql) or not context.gateway.placed.tables:
         return None
     if context.has_own_macros or context.connections.transactions.default_read_only:
         return None
@@ -133,7 +152,11 @@ def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | N
     from .shapes import WriteShapes  # Late: it needs the planner.
 
     known = context.gateway.shared(WriteShapes).find(sql, parameters)
-    if known is None or not (known.shape.is_replayable or known.shape.has_instants):
+    if known is None or known.shape.table.is_distributed:
+        return known
+    if context.connections.transactions.is_remote or not (
+        known.shape.is_replayable or known.shape.has_instants
+    ):
         return None
     # It runs, and is read from the log again, without the session's settings.
     settings = context.connections.deviating(context.gateway.settings_version)
@@ -145,8 +168,8 @@ def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | N
 def _run_within(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result:
     """Run it in the session's transaction or in that of the statement, with one value for `now()`."""
     from ...gateway.composed import Composed
-    from .instants import with_values
-    from .whole import run_whole
+    from ...participants.instants import with_values
+    from ...participants.statements import run_whole
 
     transactions = context.connections.transactions
     with (

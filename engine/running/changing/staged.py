@@ -16,16 +16,12 @@ from collections.abc import Hashable, Iterable, Iterator
 from ...catalog.model import Table
 from ...gateway.connections import SessionConnections
 from ...gateway.recording import CHANGE, work
+from ...participants.interface import Participant
 from ...sharding import SpreadStrategy
 from ...sql.parameters import parameters_in
 from ...storage import duck
-from ...storage.returning import run_returning
-from ...storage.rows import ROWS_NAME, Rows, bound
-from ...transactions.writer import ShardWriter
 from ...types import Column, Row, quote_identifier
-from .columns import column_of
 from .job import SHARD, Load, Loaded, no_shard
-from .logged_rows import logged_rows
 from .repeated import repeated_rows
 from .returned import hash_of, in_order, without_mark
 
@@ -46,8 +42,8 @@ def arrow_moves(columns: Iterable[Column]) -> bool:
     return all(_SAFE.fullmatch(column.type) for column in columns)
 
 
-def load_staged(connections: SessionConnections, writers: dict[int, ShardWriter], job: Load) -> Loaded:
-    """Run the job. writers: by shard number of the table. Raises errors.Error."""
+def load_staged(connections: SessionConnections, participant: Participant, job: Load) -> Loaded:
+    """Run the job. Raises errors.Error."""
     reader = connections.gateway
     stage = f"memory.duckraft.{quote_identifier(f'load {uuid.uuid4().hex}')}"
     strategy = job.table.strategy
@@ -60,24 +56,17 @@ def load_staged(connections: SessionConnections, writers: dict[int, ShardWriter]
         _check_placed(reader, stage, job)
         count = 0
         returned: list[tuple[Hashable, Row]] = []
-        columns: tuple[Column, ...] = ()
-        for shard, writer in writers.items():
-            number = job.table.placements[shard]
-            with work(CHANGE, number) as done:
-                for chunk in _chunks(connections, stage, shard, job):
-                    connection = writer.connection
-                    with bound(connection, chunk):
-                        sql = job.insert_sql(shard, f"SELECT * FROM {ROWS_NAME}")
-                        given = parameters_in(job.tail, job.parameters)
-                        if job.returning:
-                            columns, found = run_returning(connection, sql, given, connections.wants_exact)
-                        else:
-                            found = duck.rows(connection, sql, given)
-                    writer.record(job.operation(shard, chunk))
-                    done.rows += len(found) if job.returning else found[0][0]
-                    if job.returning:
-                        returned += without_mark(found) if job.told_by else [(shard, row) for row in found]
-            count += done.rows
+        write = job.write
+        shards = sorted(shard for (shard,) in duck.rows(reader, f"SELECT DISTINCT {SHARD} FROM {stage}"))
+        columns = participant.write(write, 0, None).columns if job.returning and not shards else ()
+        for shard in shards:
+            rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{_as_given(job)}"
+            with work(CHANGE, job.table.placements[shard]) as done:
+                result = participant.write(write, shard, rows)
+                done.rows = result.rowcount
+            count += result.rowcount
+            columns, found = result.columns, result.fetchall()
+            returned += without_mark(found) if job.told_by else [(shard, row) for row in found]
         ordered = in_order(_marks(reader, stage, job), returned) if returned else []
         lost = count_given - count if job.unique else 0
         if lost and job.has_condition:
@@ -85,14 +74,6 @@ def load_staged(connections: SessionConnections, writers: dict[int, ShardWriter]
         return Loaded(count, ordered, columns[:-1] if job.told_by else columns, lost)
     finally:
         duck.drop_table(reader, stage)
-
-
-def _chunks(connections: SessionConnections, stage: str, shard: int, job: Load) -> Iterator[Rows]:
-    """The rows of one shard, as they are written to the log."""
-    rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{_as_given(job)}"
-    types = [column_of(job.table, name).type for name in job.columns]
-    is_open = connections.snapshots.is_open
-    return logged_rows(connections.gateway, rows, types, is_open=is_open, whole=job.keeps_first)
 
 
 def _marks(reader: duck.Connection, stage: str, job: Load) -> Iterator[Hashable]:

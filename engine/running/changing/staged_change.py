@@ -4,7 +4,6 @@ The rows to change wait in a table of the gateway: each says by shard and by its
 number of the step that changes it, the step's new values, and the shard where the row belongs afterwards. Each shard
 takes its own by one operation; a row that belongs elsewhere afterwards is deleted here and inserted there.
 Promises: all shards change, or none. Rows leave before any arrives, so that a key may pass from one row to another.
-What runs on a shard is what is recorded, but for RETURNING: running it again on the same rows gives the same.
 Leaves to others: which rows and what values (`across.py`), how a row is found (`identity.py`).
 """
 
@@ -12,7 +11,7 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from typing import TypeAlias
 
 from ...catalog.model import Table
@@ -21,25 +20,17 @@ from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.recording import CHANGE, work
 from ...lazy import dataclass
-from ...planner.row_numbers import number_sql
+from ...participants.interface import SHARD, Participant, Write, combined
 from ...results.result import Result
 from ...shards.names import shard_table
 from ...sql.change import Action
 from ...sql.lexer import significant
-from ...sql.parameters import parameters_in
 from ...sql.reader import Piece
 from ...storage import duck
-from ...storage.operations import Operation
-from ...storage.returning import run_returning
-from ...storage.rows import ROWS_NAME, bound
-from ...storage.settings import Settings
-from ...transactions.writer import ShardWriter
-from ...types import Column, Parameters, Row, quote_identifier, quote_string
+from ...types import Column, Parameters, quote_identifier, quote_string
 from .columns import column_of
-from .identity import ROW, Identity, located, old_name
-from .logged_rows import logged_rows
+from .identity import Identity, matched, old_name
 
-SHARD = '"duckraft shard"'
 STEP = '"duckraft step"'
 PLACE = '"duckraft place"'
 _CHANGE = '"duckraft change"'
@@ -62,7 +53,7 @@ class Step:
 class StagedChange:
     """Staged rows and what to do with them.
 
-    stage: the full name of their table. identity: of the rows. settings: with which its operations are to run again.
+    stage: the full name of their table. identity: of the rows. first_shard: of those that are locked.
     insertable: the columns that a row which moves takes with it. returning: the user's pieces of the list behind
     RETURNING, of which there are none without one.
     """
@@ -73,7 +64,8 @@ class StagedChange:
     stage: str
     steps: tuple[Step, ...]
     identity: Identity
-    settings: Settings
+    participant: Participant
+    first_shard: int
     insertable: tuple[str, ...]
     returning: tuple[Piece, ...] = ()
     parameters: Parameters = None
@@ -87,20 +79,6 @@ class StagedChange:
 def value_name(step: int, column: str) -> str:
     """The name of the staged column with the new values of `column`."""
     return quote_identifier(f"duckraft {step} {column}")
-
-
-def numbered_rows(connections: SessionConnections, table: Table, shards: Sequence[int]) -> str:
-    """A query for the rows of these shards of a table, with SHARD, ROW and rowid beside its columns.
-
-    Raises errors.Error.
-    """
-    columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    parts = []
-    for shard in shards:
-        rows, number = connections.transactions.numbered(table, shard)
-        numbers = f"{shard} AS {SHARD}, {number} AS {ROW}, {number_sql(shard, number)} AS rowid"
-        parts.append(f"SELECT {numbers}, {columns} FROM {rows}")
-    return " UNION ALL ".join(parts)
 
 
 @contextmanager
@@ -139,34 +117,25 @@ def apply(
     leaving = sorted({shard for _, shard, _ in moving})
     arriving = sorted({(place, step) for step, _, place in moving})
     # One shard is asked also where no row changes: it knows the columns of RETURNING.
-    involved = sorted(staying.union(leaving, (place for place, _ in arriving)) or {0})
-    numbers = {shard: change.table.placements[shard] for shard in involved}
-    with at_position(None), connections.transactions.atomic(sorted(set(numbers.values()))) as writers:
-        carrier = _Carrier(connections, change, writers)
+    involved = sorted(staying.union(leaving, (place for place, _ in arriving)) or {change.first_shard})
+    carrier = _Carrier(connections.gateway, change)
+    with at_position(None):
         for shard in leaving:
             carrier.leave(shard)
         for shard in sorted(staying) or involved[:1]:
             carrier.stay(shard)
         for shard, step in arriving:
             carrier.arrive(shard, change.steps_by_number[step])
-    count = carrier.count + counted
-    return Result(carrier.columns, f"{change.verb} {count}", rows=carrier.rows, rowcount=count)
+    return combined(change.verb, [*carrier.results, Result((), "", rowcount=counted)])
 
 
 class _Carrier:
     """Runs a change's operations on the shards, and adds up what they gave."""
 
-    def __init__(
-        self, connections: SessionConnections, change: StagedChange, writers: dict[int, ShardWriter]
-    ) -> None:
-        self.count = 0
-        self.rows: list[Row] = []
-        self.columns: tuple[Column, ...] = ()
-        self._gateway = connections.gateway
-        self._wants_exact = connections.wants_exact
-        self._is_open = connections.snapshots.is_open
+    def __init__(self, connection: duck.Connection, change: StagedChange) -> None:
+        self.results: list[Result] = []
+        self._connection = connection
         self._change = change
-        self._writers = writers
 
     def leave(self, shard: int) -> None:
         """Take away the rows that belong elsewhere."""
@@ -210,74 +179,55 @@ class _Carrier:
         statement: Callable[[str], str],
         returning: Sequence[Piece] | None = None,
     ) -> None:
-        """Run a statement on a shard of the table, and record it.
+        """Run a statement on a shard of the table.
 
         own: a condition on the staged rows that it is fed with. columns: (name, type) of what it needs of them.
         statement: its text, for the relation with these rows. returning: None if its rows do not count.
         """
-        query = f"SELECT {', '.join(name for name, _ in columns)} FROM {self._change.stage} WHERE {own}"
-        number = self._change.table.placements[shard]
-        with work(CHANGE, number) as done:
-            # In one piece: with its first rows changed, a second piece might find other rows than meant.
-            types = [kind for _, kind in columns]
-            fed = next(logged_rows(self._gateway, query, types, is_open=self._is_open, whole=True), None)
-            sql = statement(ROWS_NAME if fed is not None else _no_rows(columns))
-            operation = Operation(sql, None, fed, self._change.settings)
-            given = self._given(self._writers[number].connection, operation, returning)
-            if fed is not None:
-                count = duck.rows(self._gateway, f"SELECT count(*) FROM ({query})")[0][0]
-                invariant(given == count, "a shard has the rows that the gateway has seen there")
-                self._writers[number].record(operation)
+        change = self._change
+        query = f"SELECT {', '.join(name for name, _ in columns)} FROM {change.stage} WHERE {own}"
+        write = Write(
+            change.table,
+            lambda _, source: statement(source),
+            [Column(significant(name)[0].identifier, kind) for name, kind in columns],
+            change.parameters,
+            _returning(returning or ()),
+            is_whole=True,
+        )
+        with work(CHANGE, change.table.placements[shard]) as done:
+            ((count,),) = duck.rows(self._connection, f"SELECT count(*) FROM ({query})")
+            result = change.participant.write(write, shard, query if count else None)
+            invariant(result.rowcount == count, "a shard has the rows that the coordinator has seen there")
             if returning is not None:
-                done.rows = given
-                self.count += given
-
-    def _given(
-        self, connection: duck.Connection, operation: Operation, returning: Sequence[Piece] | None
-    ) -> int:
-        """Run an operation with RETURNING behind it, and take what it gives. Returns how many rows it changed."""
-        sql = operation.sql + (_returning(returning) if returning else "")
-        with bound(connection, operation.rows) if operation.rows is not None else nullcontext():
-            given = parameters_in(sql, self._change.parameters)
-            if not returning:
-                count: int = duck.rows(connection, sql, given)[0][0]
-                return count
-            columns, rows = run_returning(connection, sql, given, self._wants_exact)
-        self.columns = self.columns or columns
-        self.rows += rows
-        return len(rows)
+                done.rows = count
+                self.results.append(result)
 
 
-def _no_rows(columns: Sequence[tuple[str, str]]) -> str:
-    """A relation of these columns that is empty. A writer may not see what is staged at the gateway."""
-    nulls = ", ".join(f"CAST(NULL AS {kind}) AS {name}" for name, kind in columns)
-    return f"(SELECT {nulls} WHERE false)"
-
-
-def _located(change: StagedChange, shard: int, source: str) -> str:
+def _joined(change: StagedChange, shard: int, source: str) -> tuple[str, str, str]:
+    """The target with its alias, the staged rows with theirs, and the condition that joins them."""
     steps = [str(step.number) for step in change.steps if step.action is not Action.INSERT]
     changing = f"given.{STEP} IN ({', '.join(steps)})" if steps else "false"
-    return located(change.identity, source, shard_table(change.table, shard), changing)
+    alias, numbered = quote_identifier(change.alias), change.participant.with_rowid(change.table, shard)
+    rows, found = matched(change.identity, source, numbered, changing, (_CHANGE, alias))
+    return f"{shard_table(change.table, shard)} AS {alias}", rows, found
 
 
 def _leave_sql(change: StagedChange, shard: int, source: str) -> str:
-    rows = f"SELECT {ROW} FROM ({_located(change, shard, source)})"
-    return f"DELETE FROM {shard_table(change.table, shard)} WHERE rowid IN ({rows})"
+    target, rows, found = _joined(change, shard, source)
+    return f"DELETE FROM {target} USING {rows} WHERE {found}"
 
 
 def _stay_sql(change: StagedChange, shard: int, source: str) -> str:
     """Measured with 100,000 rows of a million: UPDATE takes a third of the time of the MERGE that does the same."""
-    target = f"{shard_table(change.table, shard)} AS {quote_identifier(change.alias)}"
-    rows = _located(change, shard, source)
-    found = f"{_CHANGE}.{ROW} = {quote_identifier(change.alias)}.rowid"
+    target, rows, found = _joined(change, shard, source)
     match change.verb:
         case "UPDATE":
-            return f"UPDATE {target} SET {_sets(change.steps[0])} FROM ({rows}) AS {_CHANGE} WHERE {found}"
+            return f"UPDATE {target} SET {_sets(change.steps[0])} FROM {rows} WHERE {found}"
         case "DELETE":
-            return f"DELETE FROM {target} WHERE rowid IN (SELECT {ROW} FROM ({rows}))"
+            return _leave_sql(change, shard, source)
         case _:
             clauses = [_clause(step) for step in change.steps] or ["WHEN MATCHED THEN DO NOTHING"]
-            return f"MERGE INTO {target} USING ({rows}) AS {_CHANGE} ON {found} {' '.join(clauses)}"
+            return f"MERGE INTO {target} USING {rows} ON {found} {' '.join(clauses)}"
 
 
 def _sets(step: Step) -> str:

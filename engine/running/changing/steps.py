@@ -17,7 +17,7 @@ from ...errors import Error, NotSupportedError
 from ...gateway.connections.carrying import make_like
 from ...gateway.connections.transport import arrived, can_be_carried, leaving
 from ...results.result import Result
-from ...shards.names import shard_table
+from ...shards.elsewhere import defining_table
 from ...sql.isolation import Isolation
 from ...sql.statement import Statement
 from ...storage import duck, interruption
@@ -85,7 +85,7 @@ def empty_like(context: Context, stack: ExitStack, table: Table) -> str:
     """A temporary table with the columns of a table. stack: gets what drops it."""
     name = _new_name(context, stack)
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    make_like(context.connections.gateway, name, f"SELECT {columns} FROM {shard_table(table, 0)}")
+    make_like(context.connections.gateway, name, f"SELECT {columns} FROM {defining_table(table)}")
     return name
 
 

@@ -13,10 +13,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ...catalog.model import Table
+from ...constraints.kept import KeptKeys
 from ...errors import NotSupportedError
-from ...gateway.connections.write_target import WriteTarget
 from ...gateway.gateway import Gateway
-from ...gateway.keys.kept import KeptKeys
 from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import parse_copy, parse_insert
@@ -28,6 +27,7 @@ from .dml import planned_change, truncated_tables
 from .insert import pinned_values
 from .keys.differences import rows_with
 from .keys.row_changes import change_of
+from .write_target import WriteTarget
 
 
 class WriteTargets:
@@ -79,6 +79,8 @@ class WriteTargets:
 
     def related(self, table: Table) -> list[Table]:
         """The tables, besides itself, that a foreign key of DuckDB links to this one, in either direction."""
+        if table.is_distributed:
+            return []
         catalog = self._gateway.catalog
         version, found = self._relations
         if version != catalog.version:
@@ -95,7 +97,7 @@ class WriteTargets:
                 return _of_change(self._gateway, sql, parameters)
             case StatementKind.COPY_FROM:
                 copied = parse_copy(number_parameters(sql))
-                table = None if copied is None else self._gateway.find_table(copied.name)
+                table = None if copied is None else self._gateway.find_placed(copied.name)
             case _:
                 raise NotSupportedError(f"{kind.value.upper()} does not modify rows")
         return None if table is None else _whole(table)
@@ -104,7 +106,7 @@ class WriteTargets:
 def _of_insert(gateway: Gateway, sql: str, parameters: Parameters) -> WriteTarget | None:
     sql = number_parameters(sql)
     parts = parse_insert(sql)
-    table = None if parts is None else gateway.find_table(parts.name)
+    table = None if parts is None else gateway.find_placed(parts.name)
     if parts is None or table is None:
         return None
     if table.is_reference:

@@ -172,7 +172,8 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
         if statement.kind not in _CHANGES:
             duck.execute(connection, sql, parameters)
             return Result((), verb)
-        from .whole import exactly, run_whole, wants_exact
+        from ...participants.statements import run_whole
+        from .whole import exactly, wants_exact
 
         returning = any(lexeme.upper == "RETURNING" for lexeme in significant(sql))
         context.connections.wants_exact = wants_exact(context.wants_returned, sql, None)

@@ -1,4 +1,4 @@
-"""Changes that DuckDB runs as a whole on one connection, and the rows that they give back.
+"""The rows that DML returns, in the form that the client wants.
 
 Rows of RETURNING are Python's values, or as exact as the session's client wants them: then they stay Arrow's, and each
 is passed on as where it is, until `exactly` makes a result of all.
@@ -10,44 +10,16 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ...catalog.model import Table
-from ...gateway.composed import Composed, execute_whole, in_statement
-from ...gateway.connections import SessionConnections
-from ...results.opening import WantsArrow
+from ...results.opening import Always, WantsArrow
 from ...results.result import Result
 from ...results.row_source import ARROW_BATCH_ROWS
 from ...sql.lexer import Kind, significant
-from ...storage import duck
-from ...storage.returning import INEXACT, Kept, run_returning
+from ...storage.returning import INEXACT, Kept, as_arrow
 from ...storage.rows import without_views
-from ...types import Parameters, Row
+from ...types import Row
 
 if TYPE_CHECKING:
     import pyarrow as pa
-
-
-def run_whole(
-    connections: SessionConnections,
-    connection: duck.Connection,
-    text: Composed,
-    parameters: Parameters,
-    verb: str,
-    *,
-    returning: bool,
-) -> Result:
-    """Run a change on one of the session's connections. verb: of the tag. Raises errors.Error."""
-    if not returning:
-        execute_whole(connection, text, parameters)
-        return counted(connection, verb)
-    with in_statement(text):
-        columns, rows = run_returning(connection, text.sql, parameters, connections.wants_exact)
-    return Result(columns, f"{verb} {len(rows)}", rows=rows, rowcount=len(rows))
-
-
-def counted(connection: duck.Connection, verb: str) -> Result:
-    """The result of a change without RETURNING that DuckDB ran."""
-    row = duck.guarded(connection.fetchone)
-    count = row[0] if row is not None and isinstance(row[0], int) else 0
-    return Result((), f"{verb} {count}", rowcount=count)
 
 
 def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> WantsArrow | None:
@@ -61,6 +33,8 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
     starts = [at for at, lexeme in enumerate(lexemes) if lexeme.upper == "RETURNING"]
     if not starts:
         return None
+    if isinstance(wants, Always) and wants.is_exact and not wants.types:
+        return as_arrow  # They go back into DuckDB, on another node.
     types = {column.name.lower(): column.type for column in table.columns} if table is not None else {}
     for lexeme in lexemes[starts[-1] + 1 :]:
         found: Sequence[str | None] = ()

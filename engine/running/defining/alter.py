@@ -34,13 +34,14 @@ from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
 from ...sql.sequences import draws, on_shards
 from ...storage import duck
-from ...types import INTEGER_TYPES, quote_identifier
+from ...types import INTEGER_TYPES, Column, quote_identifier
 from .added_unique import added_unique
 from .altered_keys import alter_constraint, altered_keys
 from .constraint_names import names_after
 from .declaring import with_declared
 from .filled import filled_column
 from .indexed import change_indexed
+from .indexes import drop_index
 from .kept_keys import with_column_renamed, with_table_renamed
 from .keying import add_primary_key
 from .objects import run_and_publish
@@ -122,7 +123,12 @@ def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result
         rebuild=lambda: rebuilt(gateway, table, sql, rest),
     )
     gateway.views.show_since(before)
-    keys.drop_indexes(gateway, connections, table)
+    for name in keys.partial_indexes(table):
+        drop_index(
+            gateway,
+            connections,
+            f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{quote_identifier(name)}",
+        )
     return Result((), "ALTER TABLE")
 
 
@@ -185,18 +191,26 @@ def _keeps_type(table: Table, rest: list[Lexeme]) -> bool:
 
 def _reread(connection: duck.Connection, table: Table, renamed: tuple[str, str] | None) -> Table:
     """The table with the columns, the primary key and the key's names that its first shard has now."""
-    strategy = table.strategy if renamed is None else with_renamed_key(table.strategy, *renamed)
     shape = shape_on(connection, table.placements[0], table.schema, table.name)
-    types = {column.name.lower(): column.type for column in shape.columns}
+    changed = with_columns(table, shape.columns, shape.primary_key, renamed)
+    check_keys(shape, changed.strategy, None)
+    return changed
+
+
+def with_columns(
+    table: Table, columns: tuple[Column, ...], primary_key: tuple[str, ...], renamed: tuple[str, str] | None
+) -> Table:
+    """The table with the columns and the primary key that its shards have after an ALTER. Raises NotSupportedError."""
+    strategy = table.strategy if renamed is None else with_renamed_key(table.strategy, *renamed)
+    types = {column.name.lower(): column.type for column in columns}
     for key in strategy.key:
         kind = types.get(key.name.lower(), "")
         if kind != key.type and not {kind, key.type} <= INTEGER_TYPES:
             raise _cannot_change_key(table, key.name)
         if kind != key.type:  # An integer has the same shard, however wide it is.
             strategy = with_key_column(strategy, key.name, KeyColumn(key.name, kind))
-    check_keys(shape, strategy, None)
     kept = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
-    return replace(table, columns=shape.columns, primary_key=shape.primary_key or kept, strategy=strategy)
+    return replace(table, columns=columns, primary_key=primary_key or kept, strategy=strategy)
 
 
 def _check_alteration(connections: SessionConnections, table: Table, sql: str, rest: list[Lexeme]) -> None:

@@ -14,15 +14,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from ...catalog.model import Catalog, ForeignKey, KeyKind, Table
+from ...constraints.checks import check_link, check_unique
+from ...constraints.finder import Finder
+from ...constraints.kept import columns_in, link_of, unique_of
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.keys.checks import check_link, check_unique
-from ...gateway.keys.finder import Finder
-from ...gateway.keys.kept import columns_in, link_of, unique_of
 from ...lazy import dataclass
 from ...shards.definitions import constraint_called, constraints_of, defaults_and_generated, keys_of
+from ...shards.elsewhere import defining_table
 from ...shards.names import shard_table
 from ...sql.constraints import (
     ForeignKeyClause,
@@ -38,7 +39,7 @@ from ...types import quote_identifier
 from .added_unique import item_added
 from .foreign_keys import keys_to, without_keys_on
 from .indexed import change_indexed
-from .indexes import drop_index, drop_unique_index
+from .indexes import drop_unique_index
 from .kept_keys import check_types, with_keys
 from .shard_changes import Writers
 from .unique_keys import free_name, is_kept, with_constraints, without_key
@@ -76,12 +77,11 @@ class AlteredKeys:
             cascade=self.cascades,
         )
 
-    def drop_indexes(self, gateway: Gateway, connections: SessionConnections, table: Table) -> None:
-        """Drop what is left of partial indexes whose condition named a column that is gone. table: as it was."""
-        for key in table.unique_keys:
-            if key.condition and self.dropped in columns_in(table, key):
-                name = f"{quote_identifier(table.schema)}.{quote_identifier(key.name)}"
-                drop_index(gateway, connections, f"DROP INDEX IF EXISTS {name}")
+    def partial_indexes(self, table: Table) -> list[str]:
+        """Those that must go since their condition names a column that is gone. table: as it was."""
+        return [
+            key.name for key in table.unique_keys if key.condition and self.dropped in columns_in(table, key)
+        ]
 
     def after(
         self, gateway: Gateway, connections: SessionConnections, table: Table, writers: Writers | None
@@ -97,7 +97,7 @@ class AlteredKeys:
             connection = beside if writers is None else writers[table.placements[0]].connection
             taken = [one.name for one in constraints_of(connection, table)]
             if self.unique:
-                _check_stored(self.unique, defaults_and_generated(connection, shard_table(table, 0))[1])
+                _check_stored(self.unique, defaults_and_generated(connection, defining_table(table))[1])
             changed = with_constraints(gateway, table, self.unique, taken)
             changed = with_keys(gateway, changed, keys_of(connection, table), self.foreign, taken)
             for key in changed.unique_keys:
@@ -105,7 +105,7 @@ class AlteredKeys:
                     check_unique(finder, unique_of(gateway, changed, key, connection))
         for foreign in changed.foreign_keys:
             parent = (
-                changed if foreign.parent_key == table.key else gateway.catalog.tables[foreign.parent_key]
+                changed if foreign.parent_key == table.key else gateway.catalog.table_of(foreign.parent_key)
             )
             own = foreign.columns + (foreign.parent_columns if parent is changed else ())
             if foreign not in table.foreign_keys or self._retypes(own):
@@ -194,8 +194,8 @@ def _add(gateway: Gateway, connections: SessionConnections, table: Table, item: 
         )
     keys = AlteredKeys(foreign, unique)
     changed = keys.after(gateway, connections, table, None)
-    if changed.primary_key == table.primary_key:
-        _publish(gateway, gateway.catalog.with_table(changed))
+    if changed.primary_key == table.primary_key or table.is_distributed:  # Groups get NOT NULL afterwards.
+        gateway.views.publish(gateway.catalog.with_table(changed))
         return True
     statements = {
         home: [
@@ -229,19 +229,19 @@ def _drop(gateway: Gateway, connections: SessionConnections, table: Table, words
 
     foreign = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
     if foreign != table.foreign_keys:
-        _publish(gateway, gateway.catalog.with_table(replace(table, foreign_keys=foreign)))
+        gateway.views.publish(gateway.catalog.with_table(replace(table, foreign_keys=foreign)))
         return True
     for key in table.unique_keys:
         if key.name.lower() == name.lower() and key.kind is not KeyKind.INDEX:
             catalog = unneeded(key.columns)
-            _publish(gateway, catalog.with_table(without_key(catalog.tables[table.key], key)))
+            gateway.views.publish(catalog.with_table(without_key(catalog.table_of(table.key), key)))
             return True
     with gateway.asking() as connection:
         found = constraint_called(connection, table, name)
     if found is not None:
         catalog = unneeded(found.columns) if found.kind in ("PRIMARY KEY", "UNIQUE") else gateway.catalog
         if catalog is not gateway.catalog:
-            _publish(gateway, catalog)
+            gateway.views.publish(catalog)
         return False  # The table has to be altered itself.
     if not drop_unique_index(gateway, connections, table, name) and not may_be_missing:
         raise _missing(table, name)
@@ -270,7 +270,7 @@ def _rename(gateway: Gateway, table: Table, words: Words) -> bool:
     )
     if changed == table:
         raise _missing(table, before)
-    _publish(gateway, gateway.catalog.with_table(changed))
+    gateway.views.publish(gateway.catalog.with_table(changed))
     return True
 
 
@@ -294,9 +294,3 @@ def _missing(table: Table, name: str) -> ProgrammingError:
     return ProgrammingError(
         f'constraint "{name}" of relation "{table.name}" does not exist', sqlstate="42704"
     )
-
-
-def _publish(gateway: Gateway, catalog: Catalog) -> None:
-    before = gateway.catalog.version
-    gateway.catalogs.publish(catalog)
-    gateway.views.show_since(before)

@@ -7,6 +7,8 @@ Promises: the three are one transaction, or parts of the session's. The UPDATE f
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ...gateway.composed import at_position
 from ...results.result import Result
 from ...sql.determinism import instants
@@ -18,19 +20,20 @@ from ...sql.target import start_of_target
 from ..changing import changes
 from ..changing.steps import one_transaction
 from ..changing.temporary import is_about_temporary
+from ..changing.unsteady import unsteady_call
 from ..context import Context
 
 _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENCES", "CONSTRAINT", "COLLATE"})
 
 
-def add_drawn_column(context: Context, statement: Statement) -> Result | None:
-    """Run such an ALTER of a table of the catalog; None for every other. Raises errors.Error."""
+def drawn_column(context: Context, statement: Statement) -> Callable[[], Result] | None:
+    """What runs such an ALTER of a table of the catalog, and raises errors.Error; None for every other statement."""
     sql = statement.text
     lexemes = significant(sql)
     start = start_of_target(lexemes)
     name, at = name_at(lexemes, start) or (("",), len(lexemes))
     words = [lexeme.upper for lexeme in lexemes]
-    table = context.gateway.find_table(name) if words[at : at + 1] == ["ADD"] else None
+    table = context.gateway.find_listed(name) if words[at : at + 1] == ["ADD"] else None
     if table is None or "DEFAULT" not in words[at:] or is_about_temporary(context, sql):
         return None
     target = sql[lexemes[start].start : lexemes[at - 1].end]
@@ -44,23 +47,29 @@ def add_drawn_column(context: Context, statement: Statement) -> Result | None:
         return None  # What a foreign key does, or nothing that DuckDB takes.
     end = _end_of_default(lexemes, first + 1)
     default = sql[lexemes[first].end : lexemes[end - 1].end]
-    if not (draws(default) or instants(default)) or sql[column.end :].lstrip().startswith("."):
+    has_copies = table.is_distributed and table.is_reference
+    is_drawn = draws(default) or instants(default) or (has_copies and unsteady_call(significant(default)))
+    if not is_drawn or sql[column.end :].lstrip().startswith("."):
         return None
     blanked = [(first, end), *((at, at + 2) for at in _not_null(lexemes) if not first <= at < end)]
     for one, behind in blanked:
         begin, stop = lexemes[one].start, lexemes[behind - 1].end
         sql = f"{sql[:begin]}{' ' * (stop - begin)}{sql[stop:]}"
-    with one_transaction(context):
-        table = context.gateway.find_table(name) or table
-        is_there = any(one.name.lower() == column.identifier.lower() for one in table.columns)
-        context.run(sql)
-        with at_position(lexemes[first].start + 1):
-            if not is_there:
-                changes.step(context, Statement(f"UPDATE {target} SET {column.text} = {default}"), None)
-                context.run(f"ALTER TABLE {target} ALTER {column.text} SET DEFAULT {default}")
-            if not is_there and len(blanked) > 1:
-                context.run(f"ALTER TABLE {target} ALTER {column.text} SET NOT NULL")
-    return Result((), "ALTER TABLE")
+
+    def add() -> Result:
+        with one_transaction(context):
+            now = context.gateway.find_listed(name) or table
+            is_there = any(one.name.lower() == column.identifier.lower() for one in now.columns)
+            context.run(sql)
+            with at_position(lexemes[first].start + 1):
+                if not is_there:
+                    changes.step(context, Statement(f"UPDATE {target} SET {column.text} = {default}"), None)
+                    context.run(f"ALTER TABLE {target} ALTER {column.text} SET DEFAULT {default}")
+                if not is_there and len(blanked) > 1:
+                    context.run(f"ALTER TABLE {target} ALTER {column.text} SET NOT NULL")
+        return Result((), "ALTER TABLE")
+
+    return add
 
 
 def _end_of_default(lexemes: list[Lexeme], first: int) -> int:

@@ -13,6 +13,7 @@ from ...catalog.model import Table
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
+from ...participants.logged_rows import logged_rows
 from ...shards.names import shard_table
 from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
@@ -22,8 +23,7 @@ from ...storage.rows import ROWS_NAME
 from ...storage.settings import Settings
 from ...types import quote_identifier
 from ..changing.columns import insertable_columns
-from ..changing.identity import ROW, Identity, identity_of, located, old_name
-from ..changing.logged_rows import logged_rows
+from ..changing.identity import Identity, identity_of, matched, old_name
 from ..changing.unsteady import unsteady_call
 
 _VALUE = '"duckraft value"'
@@ -50,8 +50,8 @@ class FilledColumn:
         rows = next(logged_rows(connection, query, types, is_open=True, whole=True), None)
         if rows is None:
             return None
-        found = located(self.identity, ROWS_NAME, target, "true")
-        sql = f"UPDATE {target} AS t SET {column} = s.{_VALUE} FROM ({found}) AS s WHERE s.{ROW} = t.rowid"
+        source, found = matched(self.identity, ROWS_NAME, target, "true", ("s", "t"))
+        sql = f"UPDATE {target} AS t SET {column} = s.{_VALUE} FROM {source} WHERE {found}"
         return Operation(sql, None, rows, settings)
 
 

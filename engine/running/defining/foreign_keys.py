@@ -10,10 +10,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from ...catalog.model import Catalog, ForeignKey, Table
-from ...errors import NotSupportedError, ProgrammingError
+from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...shards.definitions import children_of
-from ...sql.constraints import ForeignKeyClause
 
 
 def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: bool = False) -> None:
@@ -39,7 +38,7 @@ def keys_to(catalog: Catalog, table: Table) -> list[tuple[Table, ForeignKey]]:
     """The foreign keys that duckraft keeps by which other tables refer to this one, with their tables."""
     return [
         (child, key)
-        for child in catalog.ready_tables()
+        for child in catalog.listed_tables()
         for key in child.foreign_keys
         if key.parent_key == table.key and child.key != table.key
     ]
@@ -52,7 +51,7 @@ def without_keys_on(
 
     is_hit: whether that goes for one to these columns, folded. Without cascade any such key is a ProgrammingError.
     """
-    for child in list(catalog.ready_tables()):
+    for child in list(catalog.listed_tables()):
         hit = [
             key
             for key in child.foreign_keys
@@ -69,23 +68,3 @@ def without_keys_on(
             left = tuple(key for key in child.foreign_keys if key not in hit)
             catalog = catalog.with_table(replace(child, foreign_keys=left))
     return catalog
-
-
-def check_within_group(table: Table, clauses: Sequence[ForeignKeyClause]) -> None:
-    """Refuse foreign keys of a table over groups by which a row could refer to one of another group.
-
-    Raises NotSupportedError.
-    """
-    for clause in clauses:
-        theirs = map(str.lower, clause.parent_columns or table.primary_key)
-        own = dict(zip(theirs, map(str.lower, clause.columns), strict=False))
-        stays = table.is_reference or (
-            bool(table.shard_key) and all(own.get(name.lower()) == name.lower() for name in table.shard_key)
-        )
-        if clause.parent[-1].lower() != table.name.lower() or not stays:
-            raise NotSupportedError(
-                f'cannot enforce a foreign key of table "{table.name}" that could reference rows in other '
-                "replication groups",
-                hint="Create both tables ON ALL NODES, or omit the foreign key.",
-                position=clause.position,
-            )

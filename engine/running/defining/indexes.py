@@ -10,13 +10,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...catalog.model import Catalog, KeyKind, Table
+from ...constraints.checks import check_unique
+from ...constraints.finder import Finder
+from ...constraints.kept import unique_of
 from ...errors import ProgrammingError
 from ...gateway.composed import Composed
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.keys.checks import check_unique
-from ...gateway.keys.finder import Finder
-from ...gateway.keys.kept import unique_of
 from ...results.result import Result
 from ...shards.definitions import homes_of_index, indexes_of, keys_of
 from ...shards.names import shard_table
@@ -28,7 +28,7 @@ from ...storage import duck
 from ...types import quote_identifier
 from .foreign_keys import without_keys_on
 from .shard_changes import change_shards
-from .unique_keys import check_index, free_name, key_of_index, stays_on_shard
+from .unique_keys import check_index, free_name, is_kept_index, key_of_index
 
 
 def create_index(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
@@ -46,30 +46,44 @@ def create_index(gateway: Gateway, connections: SessionConnections, sql: str) ->
         if "EXISTS" in words:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
-    clause = index_clause(sql, lexemes[found[1] :])
-    key = None
-    if (
-        clause is not None
-        and "UNIQUE" in words
-        and (clause.condition or not stays_on_shard(table, clause.columns))
-    ):
-        key = key_of_index(gateway, table, free_name(table, name, name), clause)
-        check_unique(Finder(gateway, connections), unique_of(gateway, table, key))
-        unique = lexemes[words.index("UNIQUE")]
-        sql = blanked(sql, [(unique.start, unique.end)])
-    elif clause is not None and clause.condition:
-        check_index(gateway, table, clause)
+    sql, keyed = without_kept_key(gateway, connections, table, sql)
     start, end = lexemes[at].start, lexemes[found[1] - 1].end
-    behind = sql[end : None if clause is None else clause.end]
     statements = {
-        home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (behind, end)))]
+        home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (sql[end:], end)))]
         for number, home in enumerate(table.placements)
     }
-    catalog = gateway.catalog
-    if key is not None:
-        catalog = catalog.with_table(replace(table, unique_keys=(*table.unique_keys, key)))
-    _change(gateway, connections, statements, catalog)
+    _change(
+        gateway,
+        connections,
+        statements,
+        gateway.catalog if keyed is table else gateway.catalog.with_table(keyed),
+    )
     return Result((), "CREATE INDEX")
+
+
+def without_kept_key(
+    gateway: Gateway, connections: SessionConnections, table: Table, sql: str
+) -> tuple[str, Table]:
+    """A CREATE INDEX as the shards get it, and the table with the unique key that they cannot keep, if it is one.
+
+    Raises errors.Error, also if the rows violate that key.
+    """
+    lexemes = significant(sql)
+    clause = index_clause(sql, lexemes)
+    if clause is None:
+        return sql, table
+    unique = next((one for one in lexemes[:4] if one.upper == "UNIQUE"), None)
+    if unique is not None and is_kept_index(table, clause):
+        name = object_name(sql, "INDEX")[-1]
+        key = key_of_index(gateway, table, free_name(table, name, name), clause)
+        check_unique(Finder(gateway, connections), unique_of(gateway, table, key))
+        sql, table = (
+            blanked(sql, [(unique.start, unique.end)]),
+            replace(table, unique_keys=(*table.unique_keys, key)),
+        )
+    elif clause.condition:
+        check_index(gateway, table, clause)
+    return sql[: clause.end], table
 
 
 def drop_index(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
@@ -107,7 +121,7 @@ def drop_unique_index(gateway: Gateway, connections: SessionConnections, table: 
 def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) -> Catalog:
     """The catalog without the unique key that an index is, if it is one. Raises ProgrammingError if that is needed."""
     catalog = gateway.catalog
-    parents = {key.parent_key for table in catalog.ready_tables() for key in table.foreign_keys}
+    parents = {key.parent_key for table in catalog.listed_tables() for key in table.foreign_keys}
     for table in catalog.ready_tables():
         if table.key[0] == name[0].lower() and (table.unique_keys or table.key in parents):
             columns = _unique_columns(gateway, table, name[1])
@@ -144,6 +158,8 @@ def _change(
         gateway,
         connections,
         statements,
-        lambda _: replace(gateway.catalog, tables=catalog.tables, version=catalog.version + 1),
+        lambda _: replace(
+            gateway.catalog, tables=catalog.tables, grouped=catalog.grouped, version=catalog.version + 1
+        ),
     )
     gateway.views.show_since(before)

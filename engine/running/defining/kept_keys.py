@@ -3,22 +3,29 @@
 DuckDB's own see one file, would not let a row change that others refer to, nor be checked at COMMIT. So the tables on
 the shards are made without them, and the catalog says what they are.
 Promises: in a catalog that these functions give, the table and the columns that a key refers to are there, and unique.
-Leaves to others: checking rows (`gateway/keys/`).
+Leaves to others: checking rows (`constraints/`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 
 from ...catalog.model import Catalog, ForeignKey, Table, TableState
-from ...errors import NotSupportedError, ProgrammingError
+from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...shards.definitions import default_name, unique_keys
 from ...sql.clauses import CreateTable
-from ...sql.constraints import ForeignKeyClause, cut_foreign_keys
+from ...sql.constraints import (
+    ForeignKeyClause,
+    constraint_names,
+    cut_foreign_keys,
+    without_timing,
+    without_unique_keys,
+)
 from ...types import INTEGER_TYPES, Column
-from .unique_keys import free_name, with_renamed
+from .unique_keys import free_name, is_kept, stays_on_shard, with_constraints, with_renamed
 
 _NUMBERS = INTEGER_TYPES | {"FLOAT", "DOUBLE"}
 
@@ -28,6 +35,26 @@ def without_keys(create: CreateTable) -> tuple[CreateTable, list[ForeignKeyClaus
     text, found = cut_foreign_keys(create.columns_sql, blanks=True)
     moved = [replace(clause, position=clause.position + create.columns_start) for clause in found]
     return replace(create, columns_sql=text), moved
+
+
+def with_declared_keys(
+    gateway: Gateway,
+    table: Table,
+    columns_sql: str,
+    keys: Sequence[Sequence[str]],
+    clauses: Iterable[ForeignKeyClause],
+) -> tuple[Table, str]:
+    """A new table with the keys that duckraft keeps, and its column list without them. Raises errors.Error.
+
+    columns_sql, clauses: from `without_keys`. keys: the columns of all its unique constraints.
+    """
+    columns_sql, unique = without_unique_keys(columns_sql, partial(is_kept, table))
+    columns_sql = without_timing(columns_sql)
+    names = constraint_names(columns_sql)
+    table = with_constraints(gateway, table, unique, names)
+    deferrable = [set(key.columns) for key in table.unique_keys if key.deferrable]
+    own_keys = [key for key in keys if stays_on_shard(table, key) and set(key) not in deferrable]
+    return with_keys(gateway, table, own_keys, clauses, names), columns_sql
 
 
 def with_keys(
@@ -64,7 +91,7 @@ def check_types(child: Table, key: ForeignKey, parent: Table, position: int | No
 def without_keys_to(catalog: Catalog, gone: Iterable[Table]) -> Catalog:
     """The catalog without the foreign keys of other tables that refer to these."""
     names = {table.key for table in gone}
-    for table in list(catalog.ready_tables()):
+    for table in list(catalog.listed_tables()):
         kept = tuple(key for key in table.foreign_keys if key.parent_key not in names)
         if table.key not in names and kept != table.foreign_keys:
             catalog = catalog.with_table(replace(table, foreign_keys=kept))
@@ -102,7 +129,7 @@ def _with_each_key(
     own_changed: Callable[[ForeignKey], ForeignKey],
     own: Table,
 ) -> Catalog:
-    for table in list(catalog.ready_tables()):
+    for table in list(catalog.listed_tables()):
         change = own_changed if table.key == own.key else changed
         keys = tuple(map(change, table.foreign_keys))
         if keys != table.foreign_keys:
@@ -119,16 +146,10 @@ def _resolved(
 ) -> ForeignKey:
     """What a clause means. Raises errors.Error."""
     beside = (table.schema.lower(), clause.parent[-1].lower())
-    is_beside = len(clause.parent) == 1 and (beside == table.key or beside in gateway.catalog.tables)
+    is_beside = len(clause.parent) == 1 and (beside == table.key or beside in gateway.placed.tables)
     schema, name = gateway.schema_and_name(beside if is_beside else clause.parent)
     is_itself = (schema.lower(), name.lower()) == table.key
-    parent = table if is_itself else gateway.catalog.table(schema, name)
-    if parent is None and (schema.lower(), name.lower()) in gateway.catalog.grouped:
-        raise NotSupportedError(
-            f'a foreign key cannot reference distributed table "{name}"',
-            hint="Create both tables ON ALL NODES, or omit the foreign key.",
-            position=clause.position,
-        )
+    parent = table if is_itself else gateway.catalog.listed_table(schema, name)
     if parent is None:
         raise ProgrammingError(
             f'Table with name "{name}" does not exist!', sqlstate="42P01", position=clause.position

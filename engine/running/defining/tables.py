@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from itertools import zip_longest
 
 from ...admin.clustered import cluster_of
@@ -28,13 +27,14 @@ from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.names import REPLACEMENT, full_type_names
 from ...lazy import dataclass
+from ...participants.lookup import participant_of
 from ...results.result import Result
 from ...sharding import Strategy
 from ...shards.definitions import is_on
 from ...shards.names import schema_on, shard_table, table_on
 from ...shards.states import create_like
 from ...sql.clauses import CreateTable, ShardClause, parse_create_table
-from ...sql.constraints import constraint_names, without_timing, without_unique_keys
+from ...sql.constraints import constraint_names, without_timing
 from ...sql.declared_types import as_duckdb
 from ...sql.fingerprint import number_parameters
 from ...sql.sequences import on_shards
@@ -47,11 +47,10 @@ from ..reading.memory import room_for
 from .constraint_names import some_names
 from .declaring import copied_columns, with_declared
 from .foreign_keys import check_is_not_parent
-from .kept_keys import with_keys, without_keys, without_keys_to
+from .kept_keys import with_declared_keys, without_keys, without_keys_to
 from .over_groups import given_up, is_wanted
 from .replicating import checked_mode
 from .shape import column_list, shape_of, strategy_of
-from .unique_keys import is_kept, stays_on_shard, with_constraints
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,8 +87,8 @@ def create_table(
         existing = gateway.catalog.table(schema, name)
         if not is_wanted(gateway, create):
             return created(None)
-        if existing is not None:
-            check_is_not_parent(gateway, [existing])
+        if (replaced := gateway.catalog.listed_table(schema, name)) is not None:
+            check_is_not_parent(gateway, [replaced])
         create, clauses = without_keys(create)
         written = create.columns_sql
         create = replace(create, columns_sql=without_timing(written))
@@ -100,14 +99,9 @@ def create_table(
         strategy = strategy_of(gateway, connections.gateway, create, replace(shape, keys=()))
         replication = checked_mode(gateway, create.clause.replication, create.clause.position)
         table = _new_table(gateway, create, shape, strategy, replication, [one.parent for one in clauses])
-        columns_sql, unique = without_unique_keys(written, partial(is_kept, table))
-        if unique:
-            create = replace(create, columns_sql=without_timing(columns_sql))
-        names = constraint_names(create.columns_sql)
-        table = with_constraints(gateway, replace(table, constraint_names=some_names(names)), unique, names)
-        deferrable = [set(key.columns) for key in table.unique_keys if key.deferrable]
-        own_keys = [key for key in shape.keys if stays_on_shard(table, key) and set(key) not in deferrable]
-        table = with_keys(gateway, table, own_keys, clauses, names)
+        table, columns_sql = with_declared_keys(gateway, table, written, shape.keys, clauses)
+        create = replace(create, columns_sql=columns_sql)
+        table = replace(table, constraint_names=some_names(constraint_names(columns_sql)))
         gateway.shard_files.ensure(table.placements)
         creation = _Creation(
             gateway, connections, create, parameters, collations=shape.collations, pattern=shape.pattern
@@ -338,11 +332,10 @@ def _make(creation: _Creation, table: Table) -> int | None:
         return 0
     names = ", ".join(quote_identifier(column.name) for column in table.columns)
     query = f"SELECT * FROM ({create.query}\n) AS source({names})"
-    with connections.transactions.atomic(table.homes) as writers:
-        by_shard = {number: writers[home] for number, home in enumerate(table.placements)}
+    with connections.transactions.changing(""):
         job = Load(table, tuple(column.name for column in table.columns), query, creation.parameters)
         with room_for(gateway, connections, query, creation.parameters):
-            return load(connections, by_shard, job).count
+            return load(connections, participant_of(gateway, connections, table), job).count
 
 
 def created(count: int | None) -> Result:

@@ -62,9 +62,8 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
     done = Result((), "DROP TRIGGER" if statement.kind is StatementKind.DROP else "CREATE TRIGGER")
     duck.parse(connections.gateway, sql)
     name, table_name = trigger_and_table(sql) or ("", ("",))
-    table = gateway.find_table(table_name)
+    table = gateway.find_listed(table_name)
     if table is None:
-        _check_is_here(gateway, (RELATION, *gateway.schema_and_name(table_name)))
         duck.execute(connections.gateway, sql)
         return done
     key = (TRIGGER, table.schema.lower(), kept_name(name, table.name).lower())
@@ -105,7 +104,7 @@ def _judged(gateway: Gateway, definition: Definition) -> Definition:
                 if other.definition.key != definition.key:
                     duck.execute(connection, other.definition.sql)
         duck.execute(connection, definition.sql)
-        table = None if parts is None else gateway.find_table(parts.table)
+        table = None if parts is None else gateway.find_listed(parts.table)
         if parts is None or table is None:
             raise NotSupportedError(
                 "this form of CREATE TRIGGER is not supported",
@@ -114,8 +113,6 @@ def _judged(gateway: Gateway, definition: Definition) -> Definition:
         ((shown, found),) = duck.rows(connection, _MADE, [table.schema, table.name, parts.name])
     named = {(kind, schema.lower(), name.lower()) for kind, schema, name in found or ()}
     needs = tuple(sorted(named & gateway.catalog.objects()))
-    for one in needs:
-        _check_is_here(gateway, one)
     return replace(definition, needs=needs, shown=shown)
 
 
@@ -130,14 +127,6 @@ def _bare(gateway: Gateway, sql: str) -> str:
             end = lexemes[at + 1].end
             sql = sql[: lexeme.start] + " " * (end - lexeme.start) + sql[end:]
     return sql
-
-
-def _check_is_here(gateway: Gateway, used: Object) -> None:
-    if used[0] == RELATION and gateway.find_grouped(used[1:]) is not None:
-        raise NotSupportedError(
-            f'triggers cannot be defined on or use distributed table "{used[2]}"',
-            hint="Run the writes in one transaction instead.",
-        )
 
 
 @contextmanager

@@ -3,7 +3,7 @@
 The shards do not have such a constraint, nor an index for it: feeding one makes a load take three times as long. A
 unique index of that kind is an ordinary one there.
 Promises: a key is taken only if DuckDB would take it for a table in one file, and if it means the same to all sessions.
-Leaves to others: checking rows (`gateway/keys/`).
+Leaves to others: checking rows (`constraints/`).
 """
 
 from __future__ import annotations
@@ -35,6 +35,11 @@ def stays_on_shard(table: Table, columns: Iterable[str]) -> bool:
 def is_kept(table: Table, clause: UniqueClause) -> bool:
     """Whether duckraft has to keep a constraint."""
     return clause.deferrable or not stays_on_shard(table, clause.columns)
+
+
+def is_kept_index(table: Table, clause: IndexClause) -> bool:
+    """The same for a unique index."""
+    return bool(clause.condition) or not stays_on_shard(table, clause.columns)
 
 
 def with_constraints(

@@ -58,8 +58,8 @@ class AtPrimary:
         self.has_only_read = True
         self.has_defined = False
         """Whether it has changed definitions there, which this node shows until it hears that they are undone."""
-        self.defined_over_groups: Transaction | None = None
-        """The last one that has changed definitions of tables over groups."""
+        self.handed_over: Transaction | None = None
+        """The last one whose part in the replication groups was left to the session there."""
         self.locks = 0
         self.has_lost_locks = False
         """Whether it had locks on this node, which was the primary, and was not told yet that they are gone."""
@@ -88,7 +88,7 @@ class AtPrimary:
     @property
     def has_groups(self) -> bool:
         """Whether the session there has the open transaction's part in groups, too."""
-        return self.transaction is not None and self.transaction is self.defined_over_groups
+        return self.transaction is not None and self.transaction is self.handed_over
 
     def check(self) -> None:
         """Raise OperationalError if the session has lost something with its primary that it was not told of."""
@@ -349,6 +349,8 @@ def label(node: str | None, session: str) -> str:
 def labelled(context: Context, client: Client) -> Client:
     """The client of a session elsewhere, which tells for whom it works: so deadlocks over groups are found."""
     cluster = context.gateway.cluster
+    if context.client.node and client.application.startswith(label(context.client.node, "")):
+        return client  # The session here works for one of another node.
     name = label(None if cluster is None else cluster.node, context.connections.transactions.session)
     return replace(client, application=f"{name} {client.application}".strip())
 

@@ -373,7 +373,7 @@ def _run_there(
     if statement.kind in DEFINITIONS or statement.kind is StatementKind.ADMIN:
         _follow_definitions(context, cluster)
         if at_primary.has_defined and changed_over_groups(context.gateway.catalog):
-            at_primary.defined_over_groups = transaction
+            at_primary.handed_over = transaction
     return result
 
 

@@ -8,12 +8,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from ...participants.markers import NUMBERED
 from ...results.result import Result
 from ...shards.binding import projection_sql
 from ...sql.isolation import Isolation
 from ...sql.lexer import Kind, Lexeme, significant
 from ...storage import duck
 from ..context import Context
+from .row_numbers import with_rowids
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog
@@ -81,5 +83,6 @@ def keep_moved_rows(context: Context, sql: str) -> Result | None:
         return None
     transactions.check_usable()
     transactions.lock_catalog(reads=True)
-    ((count,),) = duck.rows(context.connections.gateway, over_shards(sql, context.gateway.catalog))
+    text = with_rowids(context, sql) if NUMBERED in sql else sql
+    ((count,),) = duck.rows(context.connections.gateway, over_shards(text, context.gateway.catalog))
     return Result((), f"SELECT {count}", rowcount=count)

@@ -107,7 +107,7 @@ def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Paramete
     from ...planner.analysis import analyse
 
     text = number_parameters(locking.sql)
-    analysis = analyse(text, gateway.catalog)
+    analysis = analyse(text, gateway.placed)
     first = locking.locks[0]
     if analysis is None:
         raise _refused("a statement that cannot be analyzed", first)
@@ -205,7 +205,7 @@ def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: 
     common = {cte.alias.lower() for cte in with_clause.expressions} if with_clause is not None else set()
     if (len(name) == 1 and name[0].lower() in common) or gateway.is_elsewhere(name):
         return
-    if gateway.find_table(name) is not None:
+    if gateway.find_placed(name) is not None:
         raise _refused("a database-qualified table name", lock)
     key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
     if any(definition.key == key for definition in gateway.catalog.definitions):

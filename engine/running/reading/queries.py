@@ -269,7 +269,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
         ):
             return None
         transactions.lock_catalog(reads=True)
-    from ...gateway.keys.filters import locate  # Late: few tables have such keys.
+    from ...constraints.filters import locate  # Late: few tables have such keys.
 
     located = locate(context.gateway, *named)
     if located is None or len(located.shards) > 1:

@@ -9,15 +9,18 @@ Leaves to others: which queries can do this, and how a row's key is found (`runn
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import field
 from typing import Any
 
 from ...gateway.composed import in_statement, numbered_from
+from ...gateway.connections.locked_rows import LockedRows
 from ...lazy import dataclass
+from ...participants.interface import Participant
+from ...participants.lookup import participant_of
 from ...results.result import Result
 from ...sql.isolation import Isolation
-from ...sql.locking import parse_row_locks
+from ...sql.locking import RowLock, Wait, parse_row_locks
 from ...sql.parameters import parameters_in
 from ...sql.statement import Statement
 from ...transactions.transaction import Transaction
@@ -42,7 +45,8 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
     transactions = context.connections.transactions
     with transactions.changing(statement.text) as transaction:
         transaction.check_may_write("SELECT FOR UPDATE")
-        transactions.shared.check_takes_changes(transaction)
+        if not transactions.is_remote:
+            transactions.shared.check_takes_changes(transaction)
         transactions.lock_catalog()
         transactions.snapshots.let_go()
         work = _Locking(context, query, transaction, locking.sql, parameters)
@@ -83,18 +87,24 @@ class _Locking:
         text = self.query.text.sql if count is None else f"{self.query.text.sql} LIMIT {count}"
         with numbered_from(self.sql), in_statement(self.query.text):
             parameters = parameters_in(text, self.parameters)
-            result = queries.run_routed(self.context, text, parameters)
+            remote = self.context.connections.remote
+            result = None if remote is None else remote.query(text, parameters)
+            if result is None:
+                result = queries.run_routed(self.context, text, parameters)
             if result is None:
                 result = queries.run_query(self.context, Statement(text), parameters)
             return result.columns, result.fetchall()
 
     def _lock(self, found: list[Row]) -> list[Row]:
         """Lock rows in their order until there are as many as wanted; those that had to be skipped are left out."""
+        if all(target.lock.wait is not Wait.SKIP for target in self.query.targets):
+            self._take(place for row in found for place in self._places(row))
+            return found
         rows: list[Row] = []
         for row in found:
             if self.query.wanted is not None and len(rows) >= self.query.wanted:
                 break
-            if all(self._take(place) for place in self._places(row)):
+            if all(self._take([place]) for place in self._places(row)):
                 rows.append(row)
         return rows
 
@@ -104,34 +114,34 @@ class _Locking:
             for shard, key in target.places(keys):
                 yield target, shard, key
 
-    def _take(self, place: _Place) -> bool:
-        if place in self.locked:
-            return True
-        target, shard, key = place
-        transactions = self.context.connections.transactions
-        taken = transactions.shared.lock(
-            self.transaction,
-            target.table,
-            shard,
-            key,
-            shared=target.lock.shared,
-            timeout_s=transactions.lock_timeout_s,
-            wait=target.lock.wait.value,
-        )
-        if taken:
-            self.locked.add(place)
-        return taken
+    def _take(self, places: Iterable[_Place]) -> bool:
+        """Lock those that are not locked yet; False if one was skipped."""
+        new = [place for place in dict.fromkeys(places) if place not in self.locked]
+        for participant, rows, lock in self._batches(new):
+            if not participant.lock(rows, shared=lock.shared, wait=lock.wait.value):
+                return False
+        self.locked.update(new)
+        return True
+
+    def _batches(self, places: Collection[_Place]) -> Iterator[tuple[Participant, LockedRows, RowLock]]:
+        for target in self.query.targets:
+            participant = participant_of(self.context.gateway, self.context.connections, target.table)
+            own = [(shard, key) for one, shard, key in places if one is target]
+            if whole := tuple(shard for shard, key in own if key is None):
+                yield participant, LockedRows(target.table, whole), target.lock
+            if keys := tuple((shard, key) for shard, key in own if key is not None):
+                yield participant, LockedRows(target.table, (), keys), target.lock
 
     def _give_back(self, rows: list[Row]) -> None:
         """Give up what was locked for rows that are not given after all."""
         needed = {place for row in rows for place in self._places(row)}
-        for target, shard, key in self.locked - needed:
-            self.context.connections.transactions.shared.unlock(
-                self.transaction, target.table, shard, key, shared=target.lock.shared
-            )
+        for participant, unneeded, lock in self._batches(self.locked - needed):
+            participant.unlock(unneeded, shared=lock.shared)
 
     def _changes(self) -> list[tuple[int, int | None]]:
-        """For each shard of the locked tables how often it was changed."""
+        """For each shard of the locked tables how often it was changed; None where that is not known."""
+        if any(target.table.is_distributed for target in self.query.targets):
+            return [(0, None)]
         versions = self.context.gateway.versions
         shards = {shard for target in self.query.targets for shard in target.table.placements}
         return [(shard, versions.changes(shard)) for shard in sorted(shards)]

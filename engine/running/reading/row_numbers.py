@@ -5,7 +5,9 @@ Leaves to others: what the numbers are, and which tables get them (`planner/row_
 
 from __future__ import annotations
 
+from ...participants.markers import NUMBERED, is_coordinator
 from ...sql.clauses import parse_create_table
+from ...sql.lexer import significant
 from ..context import Context
 
 
@@ -14,12 +16,29 @@ def with_rowids(context: Context, sql: str) -> str:
 
     Of a transaction that has written it is asked inside `own_rows.changing_own`. Raises errors.Error.
     """
-    catalog = context.gateway.catalog
+    catalog = context.gateway.placed
     if "rowid" not in sql.lower() or not catalog.tables:
         return sql
     from ...planner.row_numbers import with_row_numbers  # Late: it needs the planner.
 
+    if NUMBERED in sql and is_coordinator(context.client):
+        return _expanded(context, sql)
     return with_row_numbers(sql, catalog, context.connections.transactions.numbered, context.temporaries)
+
+
+def _expanded(context: Context, sql: str) -> str:
+    """A coordinator's text with the rows of a table in the place of each `NUMBERED("schema"."table")`."""
+    from ...planner.row_numbers import numbered_rows
+
+    lexemes = significant(sql)
+    for at in reversed(range(len(lexemes) - 5)):
+        call, _, schema, _, name, closing = lexemes[at : at + 6]
+        if call.text == NUMBERED and (
+            table := context.gateway.catalog.table(schema.identifier, name.identifier)
+        ):
+            rows = numbered_rows(table, context.connections.transactions.numbered)
+            sql = sql[: call.start] + rows + sql[closing.end :]
+    return sql
 
 
 def created_with_rowids(context: Context, sql: str) -> str:

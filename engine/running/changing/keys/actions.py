@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 
-from ....gateway.connections.write_target import WriteTarget
-from ....gateway.keys.finder import Finder, asking, shards_of
-from ....gateway.keys.kept import FEW, Link, Value, shard_key_of
+from ....constraints.finder import Finder, asking, shards_of
+from ....constraints.kept import FEW, Link, Value, shard_key_of
 from ....lazy import dataclass
 from ....sql.statement import Statement
 from ....types import Parameters, quote_identifier
 from ..pinned import MOST_KEYS
+from ..write_target import WriteTarget
 
 _OLD = '"duckraft referred"'
 
@@ -44,7 +44,8 @@ class Action:
                 return self._written(None)
             # Until they are locked, others may give their references to other rows.
             locked |= rows
-            finder.transactions.lock(targets(*self._written(locked)))
+            for target in targets(*self._written(locked)):
+                finder.participant(target.table).lock(target)
         return self._written(rows) if rows else None
 
     def _referring(self, finder: Finder) -> set[Value]:
@@ -53,9 +54,7 @@ class Action:
         texts = shard_key_of(child.table).texts or ("''",)
         parameters: list[object] = []
         condition = f"{child.among(self.values, parameters)} LIMIT {MOST_KEYS + 1}"
-        queries = asking(
-            child.table, shards_of(child, self.values), f"DISTINCT {', '.join(texts)}", condition
-        )
+        queries = asking(shards_of(child, self.values), f"DISTINCT {', '.join(texts)}", condition)
         return set(finder.rows(child.table, queries, parameters))
 
     def _written(self, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:

@@ -27,13 +27,14 @@ _WRITES = frozenset(
 def bindable(context: Context, sql: str, kind: StatementKind) -> str:
     """A text with the same parameters and result, which is not to be run. Raises ProgrammingError."""
     gateway = context.gateway
+    if kind is StatementKind.INSERT and gateway.placed.tables:
+        from .conflicts import as_bindable  # Late: it needs the planner.
+
+        if (resolved := as_bindable(gateway, sql)) != sql:
+            return resolved
     if kind in _WRITES and gateway.catalog.grouped and (target := find_target(sql)) is not None:
         name, start, end = target
         is_hidden = len(name) == 1 and folded(name[0]) in context.temporaries
         if not is_hidden and (grouped := gateway.find_grouped(name)) is not None:
             return sql[:start] + empty_table(grouped.table) + sql[end:]
-    if kind is not StatementKind.INSERT or not gateway.catalog.tables:
-        return sql
-    from .conflicts import as_bindable  # Late: it needs the planner.
-
-    return as_bindable(gateway, sql)
+    return sql

@@ -11,19 +11,24 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from ....catalog.model import Table, UniqueKey
+from ....constraints.finder import numbered
+from ....constraints.kept import KeptKeys, Key, key_of
 from ....errors import ProgrammingError
+from ....gateway.composed import Composed
 from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
-from ....gateway.keys.finder import numbered
-from ....gateway.keys.kept import KeptKeys, Key, key_of
+from ....participants.interface import Participant
 from ....shards.binding import view_name
 from ....shards.definitions import constraint_called, unique_keys
+from ....shards.elsewhere import empty_table
+from ....shards.names import user_table
 from ....sql.constraints import IndexClause, index_clause
 from ....sql.insert import InsertParts, parse_conflict, parse_insert
 from ....sql.lexer import significant
 from ....storage import duck
 from ....types import quote_identifier
 from ..job import without_returning
+from ..staged_change import staging_table
 
 
 def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
@@ -71,10 +76,10 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
     It is not to be run. Raises ProgrammingError.
     """
     parts = parse_insert(sql) if "INSERT" in sql.upper() else None
-    table = None if parts is None or not parts.resolves else gateway.find_table(parts.name)
+    table = None if parts is None or not parts.resolves else gateway.find_placed(parts.name)
     if parts is None or table is None or not kept_conflict(gateway, table, parts):
         return sql
-    name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+    name = empty_table(table) if table.is_distributed else user_table(table)
     target = f"{name} AS {quote_identifier(parts.alias or table.name)}"
     prefix, conflict = parts.prefix, parse_conflict(parts.tail)
     if conflict is not None:
@@ -87,20 +92,24 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
 
 
 def without_conflicts(
-    connections: SessionConnections, keys: Sequence[Key], parts: InsertParts, rows: str
+    connections: SessionConnections,
+    participant: Participant,
+    keys: Sequence[Key],
+    parts: InsertParts,
+    rows: str,
 ) -> InsertParts:
     """Delete the staged rows that DO NOTHING leaves out; gives the INSERT for the others. Raises errors.Error."""
     connection, table = connections.gateway, view_name(keys[0].table)
-    connections.transactions.show_own(table)
-    with connections.snapshots.one_moment():
+    with staging_table(connection) as numbers:
         for key in keys:
+            # The row numbers of the staged rows become a column, which any plan can move.
+            new = f"SELECT rowid AS number, {numbered(key.texts)} FROM {rows}"
+            duck.execute(connection, f"CREATE OR REPLACE TABLE {numbers} AS {new}")
             same = " AND ".join(f"new.v{at} = old.v{at}" for at in range(len(key.texts)))
-            duck.execute(
-                connection,
-                f"DELETE FROM {rows} WHERE rowid IN (SELECT new.number"
-                f" FROM (SELECT rowid AS number, {numbered(key.texts)} FROM {rows}) AS new"
-                f" SEMI JOIN (SELECT {numbered(key.texts)} FROM {table}) AS old ON {same})",
-            )
+            old = f"SELECT {numbered(key.texts)} FROM {table}"
+            taken = f"SELECT number FROM {numbers} AS new JOIN ({old}) AS old ON {same}"
+            with participant.reading(Composed(((taken, None),)), None, table) as source:
+                duck.execute(connection, f"DELETE FROM {rows} WHERE rowid IN ({source.sql})")
     keep_first(connection, keys, rows)
     return replace(parts, verb="INSERT INTO", tail=_returning(parts))
 

@@ -9,19 +9,20 @@ Leaves to others: what follows from it (`keeping.py`).
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from typing import Any
 
 from ....catalog.model import Table
+from ....constraints.finder import Finder, numbered
+from ....constraints.kept import FEW, Key, Value
 from ....errors import DataError
-from ....gateway.connections.write_target import PinnedKey, WriteTarget
-from ....gateway.keys.finder import Finder, Queries, numbered
-from ....gateway.keys.kept import FEW, Key, Value
+from ....gateway.connections.locked_rows import PinnedKey
+from ....participants.interface import Scan, Scans
 from ....sharding.keys import types_of
-from ....shards.names import shard_table
-from ....storage import duck
 from ....types import quote_identifier
+from ..write_target import WriteTarget
 
 Placed = tuple[int, Value]
 """A shard of the table, and the value of a row there."""
@@ -49,13 +50,15 @@ class Difference:
         self._table = table = target.table
         self._texts = list(dict.fromkeys(text for key in keys for text in key.texts))
         shards = [shard for shard, number in enumerate(table.placements) if number in target.shards]
-        self.newer = self._newer(shards) if only_inserts else None
-        """If the statement only inserts, by shard the condition for its rows."""
-        if self.newer is not None:
-            self._queries = self._asking(self.newer)
-        else:
-            region = None if target.keys is None else rows_with(table, target.keys)
-            self._queries = self._asking(dict.fromkeys(shards, region or "true"))
+        self.newer = finder.participant(table).marks(table, shards) if only_inserts else None
+        """If the statement only inserts, by shard the mark after which its rows come."""
+        region = None if only_inserts or target.keys is None else rows_with(table, target.keys)
+        self._queries = {
+            shard: Scan(
+                f"{shard} AS shard, {numbered(self._texts)}", region or "true", (self.newer or {}).get(shard)
+            )
+            for shard in shards
+        }
         self._before = [] if only_inserts else self._read(self._queries)
         self._after: list[tuple[Any, ...]] | None = None
         if self._before is None:
@@ -94,27 +97,12 @@ class Difference:
             found = list(self._counted(key, self._before) - self._counted(key, self._after))
         return frozenset(value for _, value in found) if are_all_wanted or len(found) <= FEW else None
 
-    def _newer(self, shards: Sequence[int]) -> dict[int, str]:
-        """By shard, the condition for the rows that come from now on."""
-        is_new = f"rowid >= {duck.FIRST_NEW_ROW}"
-        queries = {
-            shard: f"SELECT {shard}, system.main.max(rowid) FROM {shard_table(self._table, shard)} WHERE {is_new}"
-            for shard in self._finder.written(self._table)
-            if shard in shards
-        }
-        last = dict(self._finder.rows(self._table, queries))
-        return {shard: is_new if last.get(shard) is None else f"rowid > {last[shard]}" for shard in shards}
-
-    def _asking(self, conditions: Mapping[int, str]) -> Queries:
-        return {
-            shard: f"SELECT {shard} AS shard, {numbered(self._texts)} FROM {shard_table(self._table, shard)}"
-            f" WHERE {condition}"
-            for shard, condition in conditions.items()
-        }
-
-    def _read(self, queries: Queries) -> list[tuple[Any, ...]] | None:
+    def _read(self, scans: Scans) -> list[tuple[Any, ...]] | None:
         """Their rows; None if these are many."""
-        limited = {shard: f"{query} LIMIT {_MOST_READ + 1}" for shard, query in queries.items()}
+        limited = {
+            shard: replace(one, condition=f"{one.condition} LIMIT {_MOST_READ + 1}")
+            for shard, one in scans.items()
+        }
         found = self._finder.rows(self._table, limited)
         return found if len(found) <= _MOST_READ else None
 

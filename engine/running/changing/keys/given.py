@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from ....catalog.model import Table
+from ....constraints.kept import Key, Value
 from ....gateway.gateway import Gateway
-from ....gateway.keys.kept import Key, Value
 from ....lazy import dataclass
 from ....planner.analysis import analyse
 from ....planner.comparison import Constant, constant_of
@@ -51,7 +51,7 @@ class ListedRows:
         self._nulls = {one.column.name.lower() for one in columns if one.default is None}.difference(
             self.names
         )
-        analysis = analyse(sql, gateway.catalog) if parts.is_values and not parts.by_name else None
+        analysis = analyse(sql, gateway.placed) if parts.is_values and not parts.by_name else None
         found = None if analysis is None or len(analysis.refs) != 1 else analysis.root.args.get("expression")
         is_short = isinstance(found, exp.Values) and len(found.expressions) <= MOST_KEYS
         self.values: exp.Values | None = found if is_short else None

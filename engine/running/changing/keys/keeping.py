@@ -3,7 +3,7 @@
 Promises: checks come last, so that rows which several keys take away in turn are no orphans in between. A chain of
 rows that refer to each other may be of any length.
 Leaves to others: which values have changed (`differences.py`), what keys do (`actions.py`), how they are checked
-(`gateway/keys/checks.py`).
+(`constraints/checks.py`).
 """
 
 from __future__ import annotations
@@ -12,18 +12,18 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
+from ....constraints.checks import LinkCheck, UniqueCheck
+from ....constraints.filters import Loaded
+from ....constraints.finder import Finder
+from ....constraints.kept import FEW, Link, RowChange, TableKeys
 from ....gateway.connections.key_checking import Work
 from ....gateway.connections.transactions import SessionTransactions
-from ....gateway.connections.write_target import WriteTarget
-from ....gateway.keys.checks import LinkCheck, UniqueCheck
-from ....gateway.keys.filters import Loaded
-from ....gateway.keys.finder import Finder
-from ....gateway.keys.kept import FEW, Link, RowChange, TableKeys
 from ....results.result import Result
 from ....sql.statement import Statement
 from ....types import Parameters
 from ...context import Context
 from ..targets import WriteTargets
+from ..write_target import WriteTarget
 from .actions import Action
 from .differences import Difference
 from .renewals import Renewals
@@ -57,7 +57,7 @@ def working(transactions: SessionTransactions, *, has_several: bool = True) -> I
     if keys.work is not None:
         yield keys.work
         return
-    transaction = keys.locking().transaction
+    transaction = transactions.open()
     is_implicit, work = transaction.implicit, Work()
     keys.work, transaction.implicit = work, is_implicit and not has_several
     try:

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from ....gateway.connections.write_target import WriteTarget
-from ....gateway.keys.checks import LinkCheck, UniqueCheck
-from ....gateway.keys.finder import Finder
-from ....gateway.keys.kept import Link, TableKeys, Unique
+from ....constraints.checks import LinkCheck, UniqueCheck
+from ....constraints.finder import Finder
+from ....constraints.kept import Link, TableKeys, Unique
 from ....lazy import dataclass
 from ....planner.comparison import Constant
 from ....types import Parameters
 from ...context import Context
+from ..write_target import WriteTarget
 from .given import Given, ListedRows
 from .locking import lock_with_parents
 
@@ -69,7 +69,7 @@ class InsertedKeys:
             links += [
                 LinkCheck(finder, link, frozenset([value]), are_gone=False, only_new=True) for value in values
             ]
-        lock_with_parents(finder, [target], links)
+        lock_with_parents(finder, target, links)
         transactions = finder.transactions
         waiting = [
             one for one in links if transactions.explicit is not None and transactions.keys.defers(one)

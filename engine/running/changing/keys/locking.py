@@ -3,7 +3,7 @@
 A statement that names its rows by a unique key locks these rows, as one does that names them by the shard key. If the
 key has no such row, it locks the value, so that none comes.
 Promises: the statement can write no row that is not locked, also when it is run again from the log.
-Leaves to others: the locks of the values that it changes (`gateway/keys/checks.py`).
+Leaves to others: the locks of the values that it changes (`constraints/checks.py`).
 """
 
 from __future__ import annotations
@@ -11,26 +11,25 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from ....gateway.connections.write_target import PinnedKey, WriteTarget
-from ....gateway.keys.checks import LinkCheck
-from ....gateway.keys.finder import Finder, all_shards
-from ....gateway.keys.kept import KeptKeys, Unique, Value, shard_key_of
+from ....constraints.checks import LinkCheck, lock_unique
+from ....constraints.finder import Finder, all_shards
+from ....constraints.kept import KeptKeys, Unique, Value, shard_key_of
+from ....gateway.connections.locked_rows import PinnedKey, lock_order
+from ....participants.interface import Scan
 from ....planner.unique_keys import named_values
 from ....sharding import CANNOT_TELL
 from ....sharding.keys import types_of
-from ....shards.names import shard_table
 from ....sql.classify import StatementKind
 from ....sql.fingerprint import number_parameters
 from ....sql.insert import InsertParts, parse_insert
 from ....sql.isolation import Isolation
 from ....sql.statement import Statement
-from ....transactions.key_locks import lock_unique
 from ....types import Parameters
 from ...context import Context
 from ..conflict import moving_conflict
 from ..dml import planned_change
 from ..insert import keys_of_values
-from ..pinned import lock_order
+from ..write_target import WriteTarget
 from .conflicts import kept_conflict
 from .differences import rows_with
 from .given import ListedRows
@@ -57,22 +56,19 @@ def narrowed(
     return targets
 
 
-def lock_with_parents(finder: Finder, targets: Sequence[WriteTarget], links: Sequence[LinkCheck]) -> None:
+def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[LinkCheck]) -> None:
     """Lock the rows of an INSERT, and the values to which they refer. Raises errors.Error.
 
     Who has deleted one of these may need the rows of this table for what its foreign key does; who has these rows may
     be about to delete one. So it waits for either without holding the other.
     """
-    transactions = finder.transactions
+    participant = finder.participant(target.table)
     acting = [one for one in links if one.link.acts_on_delete or one.link.acts_on_update]
-    transactions.lock(targets)
-    while (taken := next((one for one in acting if not one.try_lock()), None)) is not None:
-        transaction = transactions.keys.locking().transaction
-        for target in targets:
-            for number, key in target.places:
-                transactions.shared.unlock(transaction, target.table, number, key, shared=False)
-        taken.await_lock()
-        transactions.lock(targets)
+    participant.lock(target)
+    while (taken := next((one for one in acting if not one.lock("skip")), None)) is not None:
+        participant.unlock(target)
+        taken.lock("pass")
+        participant.lock(target)
 
 
 def _of_insert(finder: Finder, target: WriteTarget, sql: str, parameters: Parameters) -> WriteTarget:
@@ -93,7 +89,7 @@ def _of_insert(finder: Finder, target: WriteTarget, sql: str, parameters: Parame
         if values:
             links.append(LinkCheck(finder, link, frozenset(values), are_gone=False))
     if links:
-        lock_with_parents(finder, [target], links)
+        lock_with_parents(finder, target, links)
     return target
 
 
@@ -135,7 +131,7 @@ def _with_rows(
 ) -> WriteTarget | None:
     """Lock the rows that have these values, and others besides; the target with their keys, if those can be told."""
     transactions = finder.transactions
-    transaction = transactions.keys.locking().transaction
+    transaction = transactions.open()
     if transaction.isolation is Isolation.REPEATABLE_READ:
         transactions.snapshots.start_statement()
     locked: set[PinnedKey] = set()
@@ -153,12 +149,12 @@ def _with_rows(
             return None
         # Until rows are locked, or values that none has, others may give these to other rows: so it looks again.
         if not keys <= locked:
-            transactions.lock([narrow])
+            finder.participant(target.table).lock(narrow)
             locked |= keys
         elif not missing <= missed:
             for unique, _ in named:
                 absent = [value for other, value in missing if other is unique]
-                lock_unique(transactions.keys.locking(), target.table, unique.definition.name, absent)
+                lock_unique(finder, unique, absent)
             missed |= missing
         else:
             return narrow
@@ -174,10 +170,7 @@ def _rows_with(finder: Finder, unique: Unique, values: Collection[Value]) -> dic
     condition = key.among(values, parameters)
     found: dict[Value, PinnedKey] = {}
     select = ", ".join([*key.texts, *placing.texts])
-    queries = {
-        shard: f"SELECT {shard}, {select} FROM {shard_table(table, shard)} WHERE {condition}"
-        for shard in all_shards(table)
-    }
+    queries = {shard: Scan(f"{shard}, {select}", condition) for shard in all_shards(table)}
     for shard, *texts in finder.rows(table, queries, parameters):
         value, own = tuple(texts[: len(key.texts)]), texts[len(key.texts) :]
         typed = [None if text is None else kind.coerce(text) for kind, text in zip(kinds, own, strict=True)]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....gateway.keys.kept import Link, Value
+from ....constraints.kept import Link, Value
 from ....sql.change import Action
 from ....storage import duck
 from ..identity import old_name

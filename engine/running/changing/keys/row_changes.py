@@ -5,7 +5,7 @@ Promises: where that is not certain, more is told.
 
 from __future__ import annotations
 
-from ....gateway.keys.kept import RowChange
+from ....constraints.kept import RowChange
 from ....sql.change import Action, parse_change
 from ....sql.classify import StatementKind
 from ....sql.fingerprint import number_parameters

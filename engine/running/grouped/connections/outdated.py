@@ -22,7 +22,6 @@ from ...holding import TURN_S, held
 if TYPE_CHECKING:
     from ....catalog.model import GroupedTable
     from ....gateway.gateway import Gateway
-    from ....results.result import Result
     from ...context import Context
 
 
@@ -50,28 +49,28 @@ class PlannedTables:
         self._tables: list[GroupedTable] = []
         self._changed_by: object = None
         self._layout = 0
+        self._writes = False
 
     @property
     def tables(self) -> list[GroupedTable]:
         """Also those of the statements that it runs as its parts."""
         return self._tables if self._of is self._context.execution else []
 
-    def add(self, tables: Iterable[GroupedTable]) -> None:
-        """It is about these, too."""
+    def add(self, tables: Iterable[GroupedTable], *, writes: bool = False) -> None:
+        """It is about these, too. writes: it depends on their defaults, constraints and triggers."""
+        self._writes = writes or (self._writes and bool(self.tables))
         if not self.tables:
             self._layout = 0 if self._context.begun is None else self._context.begun[0]
         self._of, self._tables = self._context.execution, [*self.tables, *tables]
 
     @property
     def has_changed_rows(self) -> bool:
-        """Whether a group has said so to the statement."""
+        """Whether the statement has."""
         return self._changed_by is self._context.execution
 
-    def noted(self, result: Result) -> Result:
-        """A group has answered so."""
-        if result.rowcount > 0 and not result.tag.startswith("SELECT"):
-            self._changed_by = self._context.execution
-        return result
+    def note_write(self) -> None:
+        """The statement has written rows, so it cannot start again."""
+        self._changed_by = self._context.execution
 
     def check_if_moved(self) -> None:
         """As `check`, if there was a switch: another session may have found that out, and confirmed the version."""
@@ -83,7 +82,7 @@ class PlannedTables:
         self._of = None
 
     def check(self) -> None:
-        """Raise OutdatedPlanError if the rows of one are elsewhere by now."""
+        """Raise OutdatedPlanError if the rows of one are elsewhere by now, or a write would follow old DDL."""
         catalog = self._context.gateway.catalog
         for one in self.tables:
             now = catalog.grouped.get(one.table.key)
@@ -99,6 +98,11 @@ class PlannedTables:
             ):
                 raise OutdatedPlanError(
                     "a table was recreated after the statement was planned",
+                    hint="Retry the transaction.",
+                )
+            if self._writes and now.table.version != one.table.version:
+                raise MovedPlanError(
+                    f'table "{one.table.name}" was altered after the statement was planned',
                     hint="Retry the transaction.",
                 )
 

@@ -8,8 +8,8 @@ Leaves to others: what is sent there, and the commit of what several groups have
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, cast
 
 from ....errors import Error, NotSupportedError, OperationalError, SerializationError
@@ -64,12 +64,18 @@ class GroupSessions:
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
         self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
         self.snapshot_of: object = None
+        self.reads_to_write = False
+        """Whether the running query is a part of a write, and so must read inside its transaction."""
+        self.adopted: object = None
+        """The transaction that this session coordinates although its client is connected to another node."""
         self.forms = KnownForms()
         self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, PrimarySession] = {}
         self._told: dict[str, dict[str, Setting]] = {}
         self._told_within: set[str] = set()
         """The groups that have got their version in the open transaction, whose end may take it back."""
+        self._adopted: set[str] = set()
+        """The groups whose sessions came from another node, with settings that are not known here."""
         self._begun: set[str] = set()
         self.changed: set[str] = set()
         self.still: set[str] = set()
@@ -107,6 +113,9 @@ class GroupSessions:
 
     def _connected(self, group: str) -> PrimarySession:
         session = self._sessions.get(group)
+        if session is not None and group in self._adopted and group not in self._begun:
+            self._adopted.remove(group)
+            session.close()
         if session is not None and session.closed:
             if group in self._begun:
                 raise _lost(
@@ -188,6 +197,28 @@ class GroupSessions:
             self.execute(group, f"BEGIN {modes}", is_harmless=True).close()
             self._begun.add(group)
 
+    def note_write(self, group: str) -> None:
+        """The running statement has written rows in a group."""
+        self.planned.note_write()
+        if group in self._begun:
+            self.changed.add(group)
+
+    @contextmanager
+    def releasing(self) -> Iterator[dict[str, str]]:
+        """Give the open transaction up. Another node can `adopt` it inside the block, by these secrets."""
+        try:
+            yield {group: self.exchanging(group).release() for group in self.begun}
+        finally:
+            self.give_up()
+            self.roll_back()
+
+    def adopt(self, group: str, secret: str) -> None:
+        """Continue another node's transaction in a group. Raises errors.Error."""
+        self.exchanging(group).adopt(secret)
+        self._begun.add(group)
+        self._told[group] = {fencing.SETTING: _UNKNOWN}
+        self._adopted.add(group)
+
     def lend(self) -> GroupSessions:
         """Others for one result alone, until `give_back`."""
         return self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
@@ -219,7 +250,7 @@ class GroupSessions:
         while True:
             session = self.open(group)
             try:
-                return self.planned.noted(session.execute(sql, parameters, arrow=arrow))
+                return session.execute(sql, parameters, arrow=arrow)
             except OperationalError as error:
                 if (version := fencing.version_told(error)) is not None:
                     confirm(self._context, group, version)

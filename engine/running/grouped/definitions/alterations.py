@@ -5,72 +5,39 @@ Leaves to others: running it (`altering.py`). Most of what is wrong with it is s
 
 from __future__ import annotations
 
-from ....catalog.definition import Shape, check_keys
-from ....catalog.model import GroupedTable, Table
+from ....catalog.model import GroupedTable
 from ....errors import NotSupportedError
 from ....gateway.names import check_name
 from ....shards.definitions import default_name
 from ....sql.classify import StatementKind
 from ....sql.constraints import (
-    foreign_keys_in,
-    index_clause,
     is_of_table,
     items_of,
     unique_in,
-    unique_keys_in,
 )
 from ....sql.lexer import Lexeme, significant
 from ....sql.names import name_at, object_name
 from ....sql.statement import Statement
-from ....types import INTEGER_TYPES, quote_identifier
+from ....types import quote_identifier
+from ...changing.unsteady import unsteady_call
 from ...context import Context
 from ...defining.added_unique import item_added
 from ...defining.alter import check_draws
-from ...defining.foreign_keys import check_within_group
-from ..changes.copies import check_steady
 
 
 def check(context: Context, one: GroupedTable, statement: Statement) -> None:
     """Refuse what each group would take, and all groups together cannot keep. Raises errors.Error."""
-    table, rest = one.table, _behind_name(statement.text)
+    table, rest = one.table, behind_name(statement.text)
     if (name := renamed_table(statement.text)) is not None and name.lower() != table.name.lower():
         check_name(context.gateway, table.schema, name, or_replace=False)
     if rest and rest[0].upper == "ALTER":
         check_draws(context.connections, statement.text, rest)
-    keys: tuple[tuple[str, ...], ...] = ()
-    if statement.kind is StatementKind.CREATE_INDEX:
-        lexemes = significant(statement.text)
-        clause = index_clause(statement.text, lexemes)
-        if clause is not None and "UNIQUE" in (lexeme.upper for lexeme in lexemes[:3]):
-            keys = (clause.columns,)
-            if clause.condition:
-                raise _not_over_groups("a partial unique index")
-    elif statement.kind is StatementKind.ALTER and _retypes_integer_key(table, rest):
-        raise _not_over_groups("the type of its shard key changed")
-    elif statement.kind is StatementKind.ALTER and (item := item_added(rest)) is not None:
-        keys = tuple(key for key in (_unique_key(item),) if key)
-        if any(key.deferrable for key in unique_keys_in(item)):
-            raise _not_over_groups("a deferrable unique key")
-        if table.is_reference:
-            check_steady(statement.text)
-        else:
-            check_within_group(table, list(foreign_keys_in(item)))
-    elif table.is_reference and any(lexeme.upper == "USING" for lexeme in rest):
-        check_steady(statement.text)
-    check_keys(Shape((), (), keys), table.strategy, None)
-
-
-def _retypes_integer_key(table: Table, rest: list[Lexeme]) -> bool:
-    """Each group would take that, and the strategy over all of them keep the old type."""
-    words, named = [lexeme.upper for lexeme in rest], {lexeme.identifier.lower() for lexeme in rest[1:3]}
-    is_key = any(key.name.lower() in named and key.type in INTEGER_TYPES for key in table.strategy.key)
-    return words[:1] == ["ALTER"] and "TYPE" in words and is_key
-
-
-def _not_over_groups(what: str) -> NotSupportedError:
-    return NotSupportedError(
-        f"a distributed table cannot have {what}", hint="Use a table ON ALL NODES instead."
-    )
+    is_computed = item_added(rest) is not None or any(lexeme.upper == "USING" for lexeme in rest)
+    if table.is_reference and is_computed and (call := unsteady_call(rest)) is not None:
+        raise NotSupportedError(
+            f"{call.text} would return a different value for each replication group's copy of the table",
+            hint="Add a column without it, and fill that with UPDATE.",
+        )
 
 
 def undoing(one: GroupedTable, statement: Statement) -> str:
@@ -80,7 +47,7 @@ def undoing(one: GroupedTable, statement: Statement) -> str:
     if statement.kind is StatementKind.CREATE_INDEX:
         name = quote_identifier(object_name(statement.text, "INDEX")[-1])
         return f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{name}"
-    rest = _behind_name(statement.text)
+    rest = behind_name(statement.text)
     if statement.kind is not StatementKind.ALTER or not rest:
         return ""
     if item := item_added(rest):
@@ -107,7 +74,7 @@ def undoing(one: GroupedTable, statement: Statement) -> str:
 
 def renamed_column(sql: str) -> tuple[str, str] | None:
     """(old, new) of `RENAME [COLUMN] old TO new`."""
-    rest = _behind_name(sql)
+    rest = behind_name(sql)
     parts = [lexeme for lexeme in rest[1:] if lexeme.upper != "COLUMN" or len(rest) < 5]
     if rest and rest[0].upper == "RENAME" and len(parts) == 3 and parts[1].upper == "TO":
         return parts[0].identifier, parts[2].identifier
@@ -116,13 +83,13 @@ def renamed_column(sql: str) -> tuple[str, str] | None:
 
 def renamed_table(sql: str) -> str | None:
     """The new name of `RENAME TO new`."""
-    rest = _behind_name(sql)
+    rest = behind_name(sql)
     return (
         rest[2].identifier if [one.upper for one in rest[:2]] == ["RENAME", "TO"] and len(rest) == 3 else None
     )
 
 
-def _behind_name(sql: str) -> list[Lexeme]:
+def behind_name(sql: str) -> list[Lexeme]:
     """What stands behind the table's name in an ALTER TABLE; nothing of other statements."""
     lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
     words = [lexeme.upper for lexeme in lexemes[:4]]

@@ -21,7 +21,6 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....catalog.definition import with_renamed_key
 from ....catalog.model import GroupedChange, GroupedTable
 from ....errors import Error, NotSupportedError, OperationalError
 from ....results.result import Result
@@ -31,8 +30,11 @@ from ....sql.sequences import in_groups
 from ....sql.statement import Statement
 from ....storage import interruption
 from ...context import Context
+from ...defining.alter import with_columns
 from ...defining.declaring import with_declared
+from ...defining.kept_keys import with_column_renamed, with_table_renamed
 from ...defining.sequences import with_owner_renamed
+from ...defining.triggers import following_triggers
 from ..connections.sessions import GroupSessions, sessions_of
 from .alterations import check, renamed_column, renamed_table, undoing
 from .replacing import finish_replacement, renaming
@@ -53,7 +55,7 @@ def alter(context: Context, statement: Statement, table: GroupedTable) -> Result
     check(context, table, statement)
     gateway, sessions = context.gateway, sessions_of(context)
     in_transaction = context.connections.transactions.explicit is not None
-    with defining_in(context, statement, table.groups):
+    with defining_in(context, statement, table.groups), following_triggers(gateway, statement):
         _finish_all(gateway, sessions)
         one = gateway.catalog.grouped.get(table.table.key, table)
         for group in one.groups:
@@ -172,20 +174,15 @@ def _conclude(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, chan
     table = replace(one.table, name=renamed_table(change.sql) or one.table.name)
     group = one.groups[0]
     columns, primary_key = shape_in(sessions, group, table)
-    strategy = table.strategy if renamed is None else with_renamed_key(table.strategy, *renamed)
-    table = replace(
-        table,
-        columns=with_declared(columns, table.columns, declared, renamed),
-        primary_key=primary_key,
-        strategy=strategy,
-        version=gateway.catalog.version + 1,
-    )
+    columns = with_declared(columns, table.columns, declared, renamed)
+    table = replace(with_columns(table, columns, primary_key, renamed), version=gateway.catalog.version + 1)
     after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)
     catalog = gateway.catalog.without_grouped(one).with_grouped(after)
-    gateway.catalogs.publish(with_owner_renamed(catalog, one.table, table))
+    if renamed is not None:
+        catalog = with_column_renamed(catalog, table, *renamed)
+    gateway.views.publish(with_owner_renamed(with_table_renamed(catalog, one.table, table), one.table, table))
     if table.key != one.table.key:
         gateway.views.hide_over_groups(one)
-    gateway.views.show_over_groups([after])
 
 
 def _has_changed(sessions: GroupSessions, group: str, one: GroupedTable) -> bool:

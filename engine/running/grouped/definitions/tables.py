@@ -7,7 +7,7 @@ no transaction: each group commits its own, in a table that nobody sees.
 Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
 stays as it is.
 Leaves to others: which groups those are (`placing.py`), columns, keys and the strategy (`defining/shape.py`), a
-query that reads tables over groups (`changes/feeding.py`), taking the name of one (`replacing.py`).
+query that reads tables over groups (`queries/feeding.py`), taking the name of one (`replacing.py`).
 """
 
 from __future__ import annotations
@@ -18,33 +18,36 @@ from dataclasses import replace
 from math import ceil
 from typing import TYPE_CHECKING
 
+from ....catalog.grouped import placed
 from ....catalog.model import GroupedTable, Stray, Table, TableState
 from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
 from ....gateway.composed import at_position, numbered_from, shown_as
+from ....participants.lookup import participant_of
 from ....results.result import Result
 from ....sharding import Strategy
 from ....sql.clauses import CreateTable, parse_create_table
+from ....sql.constraints import without_timing
 from ....sql.declared_types import as_duckdb
 from ....sql.fingerprint import number_parameters
+from ....sql.lexer import significant
 from ....sql.sequences import in_groups
 from ....sql.several import dropped_names
 from ....sql.statement import Statement
 from ....storage import interruption
 from ....system_tables.filling import fill_system_tables
 from ....types import Parameters, quote_identifier
+from ...changing.job import Load
+from ...changing.load import load
 from ...context import Context
 from ...defining.declaring import copied_columns, with_declared
 from ...defining.definitions import define
-from ...defining.foreign_keys import check_is_not_parent, check_within_group
-from ...defining.kept_keys import without_keys
+from ...defining.foreign_keys import check_is_not_parent
+from ...defining.kept_keys import with_declared_keys, without_keys, without_keys_to
 from ...defining.over_groups import aside_name, given_up, is_wanted
 from ...defining.shape import column_list, shape_of, strategy_of
 from ...defining.tables import created
 from ...defining.tables import sweep as sweep_shards
 from ...defining.triggers import following_triggers
-from ..changes.changing import Done
-from ..changes.copies import check_steady
-from ..changes.loading import GroupLoad, load
 from ..connections.asking import DECISIONS
 from ..connections.sessions import GroupSessions, sessions_of
 from ..names.naming import find
@@ -131,15 +134,16 @@ def _create(
     """Make the table, and fill it if there is a query: the number of rows then. declared: see `with_declared`."""
     gateway, groups = context.gateway, made.clause.groups
     schema, name = gateway.schema_and_name(made.name)
-    if (here := gateway.catalog.table(schema, name)) is not None:
+    if (here := gateway.catalog.listed_table(schema, name)) is not None:
         check_is_not_parent(gateway, [here])
-    shape = shape_of(context.connections, made, parameters)
+    made, clauses = without_keys(made)
+    shape = shape_of(
+        context.connections, replace(made, columns_sql=without_timing(made.columns_sql)), parameters
+    )
     shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
     made = replace(made, clause=replace(made.clause, shards=_count(made, has_key=bool(shape.primary_key))))
-    strategy = strategy_of(gateway, context.connections.gateway, made, shape)
-    if strategy.kind == "reference":
-        check_steady(made.columns_sql, hint="Remove the expression, and specify the value in each INSERT.")
-    elif strategy.shard_count < len(groups):
+    strategy = strategy_of(gateway, context.connections.gateway, made, replace(shape, keys=()))
+    if strategy.kind != "reference" and strategy.shard_count < len(groups):
         raise ProgrammingError(
             f"the clause defines {strategy.shard_count} shards, too few for {len(groups)} replication groups",
             sqlstate="42P17",
@@ -152,17 +156,18 @@ def _create(
         shape.primary_key,
         strategy,
         (),
-        TableState.READY,
+        TableState.CREATING,
         gateway.catalog.version + 1,
         is_pinned=is_pinned,
     )
-    check_within_group(table, without_keys(made)[1])
+    table, columns = with_declared_keys(gateway, table, made.columns_sql, shape.keys, clauses)
+    table = replace(table, state=TableState.READY)
     places = groups
     if strategy.kind != "reference":
         beside = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
         others = () if is_pinned else gateway.catalog.grouped.values()
         places = parts_in(strategy, groups, others if beside is None else [beside])
-    columns = made.columns_sql if made.query is None else column_list(shape.columns, shape.collations)
+    columns = columns if made.query is None else column_list(shape.columns, shape.collations)
     definition = f"{in_groups(written_out(gateway, columns, is_columns=True))} {_within(strategy, shards)}"
     return _build(context, GroupedTable(table, places), definition, made, parameters)
 
@@ -218,11 +223,10 @@ def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Pa
         for name, column in zip(names, one.table.columns, strict=True)
     )
     query = f"SELECT {', '.join(casts)} FROM ({made.query}\n) AS source({', '.join(names)})"
-    job = GroupLoad(one, one.table.columns, query, parameters, is_here=True)
-    done = Done(one.table.is_reference)
+    table, connections = placed(one, sorted(set(one.groups))), context.connections
+    job = Load(table, tuple(column.name for column in table.columns), query, parameters)
     with at_position(None):
-        for result in load(context, sessions_of(context), job, lambda _: None):
-            done.add(result)
+        done = load(connections, participant_of(context.gateway, connections, table), job)
     if context.gateway.sequences.may_draw(made.query):
         context.gateway.sequences.settle()  # Before the values are out.
     return done.count
@@ -254,16 +258,31 @@ def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: se
 
 def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) -> Result:
     """DROP TABLE, which may name others as well, and what DROP SCHEMA takes along. Raises errors.Error."""
+    cascade = significant(statement.text)[-1].upper == "CASCADE"
     if statement.object_kind == "TABLE":
         others = [name for name in dropped_names(statement.text) or () if find(context, name) is None]
         if others:  # They go first, since there may be none of that name.
             listed = ", ".join(".".join(map(quote_identifier, name)) for name in others)
-            context.run(f"DROP TABLE {'IF EXISTS ' if statement.if_exists else ''}{listed}").close()
+            named = [table for name in others if (table := context.gateway.find_table(name)) is not None]
+            with context.gateway.write_lock:
+                check_is_not_parent(context.gateway, [*named, *(one.table for one in found)], cascade=cascade)
+            has_children = any(
+                key.parent_key == table.key
+                for one in found
+                for key in one.table.foreign_keys
+                for table in named
+            )
+            behind = " CASCADE" * (cascade or has_children)
+            context.run(f"DROP TABLE {'IF EXISTS ' * statement.if_exists}{listed}{behind}").close()
     gateway, sessions = context.gateway, sessions_of(context)
-    with defining_in(context, statement, (group for one in found for group in one.groups)):
+    with (
+        defining_in(context, statement, (group for one in found for group in one.groups)),
+        following_triggers(gateway, statement),
+    ):
+        check_is_not_parent(gateway, [one.table for one in found], cascade=cascade)
         for group in sorted({group for one in found for group in one.groups}):
             sessions.open(group)  # Nothing is dropped while one of them cannot be reached.
-        catalog = gateway.catalog
+        catalog = without_keys_to(gateway.catalog, (one.table for one in found))
         for one in found:
             catalog = given_up(catalog, catalog.grouped.get(one.table.key, one))
         # A table that has come from the home database may own some.
@@ -271,7 +290,7 @@ def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) 
         owned = [sequence for sequence in catalog.sequences if sequence.owner in names]
         for sequence in owned:
             catalog = catalog.without_sequence(sequence.schema, sequence.name)
-        gateway.catalogs.publish(catalog)
+        gateway.views.publish(catalog)
         for sequence in owned:
             gateway.sequences.hide(sequence)
         for one in found:

@@ -2,8 +2,7 @@
 
 The transaction is open in the groups that have the table. Each of them undoes its part as any database does
 (`defining/transactional/`), and so does the home database with the catalog; the commit over groups makes them agree.
-Definitions run at the primary. So from the first of them on, a session of another node has the one that it has there
-do all that it does in groups (`running/forwarding/`): two sessions in a group would wait for each other.
+DDL runs at the primary, which coordinates the transaction from then on (`handover.py`).
 """
 
 from __future__ import annotations

@@ -2,29 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Iterator
 from functools import lru_cache
 
-from ....catalog.grouped import planned_over
 from ....catalog.model import GroupedTable
-from ....gateway.gateway import Gateway
+from ....gateway.connections.reach import reached
 from ....gateway.listing import listing_sql
-from ....planner.analysis import analyse
-from ....planner.cache import CAPACITY, LONGEST_TEXT
+from ....shards.binding import ROWS_PREFIX
 from ....sql.classify import StatementKind
 from ....sql.clauses import parse_create_table
 from ....sql.copy_to import parse_copy_to
 from ....sql.explain import parse_explain
-from ....sql.fingerprint import lately, number_parameters
+from ....sql.fingerprint import number_parameters
 from ....sql.lexer import significant
 from ....sql.locking import LockTable, parse_lock, without_row_locks
 from ....sql.names import folded, name_at, object_name
 from ....sql.references import Reference, References, Sort, references
+from ....sql.sequences import draws
 from ....sql.several import dropped_names, truncated_names
 from ....sql.statement import Statement
 from ....sql.target import name_of_target
 from ...context import Context
-from ..connections.sessions import groups_of
 
 _CHANGES_ROWS = frozenset(
     {StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE}
@@ -40,13 +38,6 @@ _UPKEEP = frozenset({"VACUUM", "ANALYZE", "ANALYSE", "FULL", "VERBOSE", "CHECKPO
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
 
-class _KnownReads(dict[Hashable, Sequence[GroupedTable]]):
-    """What `read_by_change` has found in a database, by the shape of the text and all else that it depends on."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        super().__init__()
-
-
 def named(context: Context, statement: Statement) -> list[GroupedTable]:
     """The tables over groups that a statement reads, changes or defines, the one that it is about first."""
     if statement.kind in EXPLAINS:
@@ -60,9 +51,6 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
         [lexeme.upper for lexeme in lexemes[:3]] == ["COMMENT", "ON", "INDEX"]
     ):
         return _with_index(context, object_name(statement.text, "INDEX"))
-    words = {lexeme.identifier.lower() for lexeme in significant(statement.text)}
-    if words.isdisjoint(name for _, name in grouped) and not _has_own_definitions(context):
-        return []
     match statement.kind:
         case StatementKind.TRUNCATE | StatementKind.DROP:
             is_drop = statement.kind is StatementKind.DROP
@@ -83,10 +71,8 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
         case _:
             found = []
     query = _query_in(context, statement)
-    if statement.kind in _CHANGES_ROWS:
-        found += read_by_change(context, query)
-    if statement.kind not in _CHANGES_ROWS - {StatementKind.INSERT} and query:
-        found += _read_by_query(context, query)
+    if query:
+        found += read_by_query(context, query)
     return list({one.table.key: one for one in found}.values())
 
 
@@ -120,34 +106,14 @@ def target_of(context: Context, statement: Statement) -> GroupedTable | None:
     return None if name is None else find(context, name)
 
 
-def read_by_change(context: Context, change: str) -> Sequence[GroupedTable]:
-    """Those that a change names where tables stand, its target included."""
-    catalog, known = context.gateway.catalog, context.gateway.shared(_KnownReads)
-    shape = lately(change) if len(change) <= LONGEST_TEXT else None
-    key = None if shape is None else (shape[0], catalog.version, context.temporaries)
-    found = known.get(key)
-    if found is None:
-        planned = planned_over(catalog, groups_of(context), context.temporaries)
-        analysis = analyse(number_parameters(change), planned)
-        if analysis is None:
-            return []  # DuckDB runs it as it is; the view of the table says that it cannot be read so.
-        found = tuple(catalog.grouped[ref.table.key] for ref in analysis.refs)
-        if len(known) >= CAPACITY:
-            known.clear()
-        if key is not None:
-            known[key] = found
-    return found
-
-
-def _has_own_definitions(context: Context) -> bool:
-    """Whether a text may read a table that it does not name: views of the database are expanded before."""
-    return context.gateway.has_macros or bool(context.connections.transactions.definitions.temporary_texts)
-
-
-def _read_by_query(context: Context, query: str) -> list[GroupedTable]:
+def read_by_query(context: Context, query: str) -> list[GroupedTable]:
     """Those that a query reads, also by way of views, macros and `query()`."""
+    catalog, has_own = context.gateway.catalog, context.connections.transactions.definitions.temporary_texts
+    if not has_own and not reached(query, catalog, (one.table for one in catalog.grouped.values())):
+        return []
     names = (one for text in texts_reached(context, query) for one in _references(text).names)
-    return [table for one in names if one.sort is Sort.RELATION and (table := find(context, one.name))]
+    found = (table for one in names if one.sort is Sort.RELATION and (table := find(context, one.name)))
+    return list({one.table.key: one for one in found}.values())
 
 
 def texts_reached(context: Context, query: str) -> Iterator[str]:
@@ -189,7 +155,14 @@ def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
     """The table over groups of this name, if there is one and nothing of the session hides it."""
     if len(name) == 1 and folded(name[0]) in context.temporaries:
         return None
+    if name[-1].startswith(ROWS_PREFIX):  # `numbered_view`
+        name = tuple(one.identifier for one in significant(name[-1].removeprefix(ROWS_PREFIX))[::2]) or name
     return context.gateway.find_grouped(name)
+
+
+def calls_sequence(sql: str) -> bool:
+    """Whether a text calls `nextval` or its like. Groups have no sequences."""
+    return draws(sql) and any(one.sort is Sort.SEQUENCE for one in _references(sql).names)
 
 
 def called_macro(context: Context, sql: str) -> str | None:
@@ -214,6 +187,10 @@ def _query_in(context: Context, statement: Statement) -> str:
         case StatementKind.CREATE_TABLE:
             made = parse_create_table(number_parameters(statement.text))
             return (made.query or "") if made.with_data else ""
+        case StatementKind.SETTING:
+            return statement.text if "(" in statement.text else ""
+        case StatementKind.CREATE_DEFINITION if statement.object_kind == "TYPE":
+            return statement.text
         case kind if kind in _CHANGES_ROWS:
             return statement.text
         case _:

@@ -27,8 +27,9 @@ if TYPE_CHECKING:
 
 _READS = frozenset(
     {StatementKind.QUERY, StatementKind.INSERT, StatementKind.COPY_TO, StatementKind.CREATE_TABLE}
+    | {StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE}
 )
-_BEGINS = frozenset({"SELECT", "WITH", "FROM", "INSERT", "COPY", "CREATE", "("})
+_BEGINS = frozenset({"SELECT", "WITH", "FROM", "INSERT", "UPDATE", "DELETE", "MERGE", "COPY", "CREATE", "("})
 """What a statement begins with in which a query may take the place of a name."""
 _NAMES_ONE = frozenset({"DESCRIBE", "DESC", "SHOW", "SUMMARIZE", "INTO"})
 """What stands before a name that cannot be a query."""

@@ -78,7 +78,7 @@ class Binding:
                 duck.clean_up(connection, f"SET SESSION enable_optimizer = {was_enabled}")
         return text
 
-    def table(self, name: Sequence[str]) -> BoundTable | None:
+    def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
         """As `Environment.table`."""
         database, key = name[0], (name[-2].lower(), name[-1].lower())
         shard = shard_of_database(database)
@@ -87,6 +87,7 @@ class Binding:
         known, planned = self._context.gateway.catalog, self._catalog.tables.get(key)
         if planned is not None and shard is None and key in known.grouped:
             made_by = known.grouped[key].made_by[:1]
+            planned = elsewhere.with_rowid(planned) if has_rowid else planned
             return BoundTable(planned, 1, dict(pair for sql in made_by for pair in collations_in(sql)))
         local = known.tables.get(key)
         if planned is None or local is None or shard != local.placements[0]:

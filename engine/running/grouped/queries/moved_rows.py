@@ -10,13 +10,15 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator, Sequence
-from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING
 
 from ....gateway.connections.transport import arrived, leaving
 from ....gateway.recording import work
+from ....participants.markers import NUMBERED
 from ....planner.plan import MoveKind
+from ....shards.elsewhere import ROWID, numbered_view
+from ....shards.names import user_table
 from ....sql.parameters import parameters_in
 from ....storage import duck, interruption
 from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
@@ -65,7 +67,12 @@ class MovedRows:
     def text(self, fragment: Fragment, shard: int) -> str:
         """What a group runs for a fragment, once it was brought what that needs."""
         is_narrowed = self._planned.plan.is_bound and bool(self._group(fragment, shard))
-        name_of = partial(_projection, fragment) if is_narrowed else _name
+
+        def name_of(table: Table) -> str:
+            if table.columns[-1] is ROWID:
+                return _numbered(table, fragment.place(shard))
+            return _projection(fragment, table) if is_narrowed else _name(table)
+
         return fragment.sql(name_of, lambda move: self._tables[move.name], shard)
 
     def bring(self, fragment: Fragment) -> None:
@@ -189,6 +196,12 @@ def _projection(fragment: Fragment, table: Table) -> str:
     return f"(SELECT {', '.join([name for name in names if name in text] or names[:1])} FROM {_name(table)})"
 
 
+def _numbered(table: Table, place: int) -> str:
+    """A group's part of a table with `rowid`: the group's own numbers, interleaved with those of the other groups."""
+    count = len(table.placements)
+    rowid = f"rowid * {count} + {table.placements.index(place)}" if count > 1 else "rowid"
+    return f"(SELECT * REPLACE ({rowid} AS rowid) FROM {NUMBERED}({user_table(table)}))"
+
+
 def _name(table: Table) -> str:
-    """What a user of a group's database calls a table: a group plans as well as any database, if it knows the names."""
-    return f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+    return numbered_view(table) if table.columns[-1] is ROWID else user_table(table)

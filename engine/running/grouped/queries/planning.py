@@ -27,6 +27,8 @@ from ....planner.moving import Moving
 from ....planner.plan import Fragment, Plan
 from ....planner.planner import plan_query, route_query
 from ....planner.tier import Tier
+from ....shards.binding import rows_name
+from ....shards.elsewhere import with_rowid
 from ....types import Parameters
 from ...context import Context
 from ...explaining import check_binds
@@ -132,6 +134,8 @@ def plan_gather(
     """The plan that runs the text of a query at the coordinator. Raises errors.Error."""
     groups = groups_for(tables)
     catalog = planned_over(context.gateway.catalog, groups, context.temporaries, with_others=True)
+    for table in (catalog.tables[one.table.key] for one in tables if one.table.key in catalog.tables):
+        catalog.tables[table.key[0], rows_name(table).lower()] = with_rowid(table)
     statistics = GroupStatistics(context.gateway, sessions, groups)
     moving = Moving(statistics, context.collations.has, is_here=partial(_is_here, groups), has_views=False)
     with context.binder.given(parameters) as binder:
@@ -165,7 +169,7 @@ def _routed(
     context: Context, tables: Sequence[GroupedTable], groups: Sequence[str], sql: str, parameters: Parameters
 ) -> Plan | None:
     """The plan that sends the text of a query to one group, if one has all that it needs."""
-    if called_macro(context, sql) is not None:
+    if called_macro(context, sql) is not None or "rowid" in sql:
         return None
     in_force = context.gateway.catalog
     catalog = planned_over(in_force, groups, context.temporaries, with_others=True)

@@ -32,6 +32,7 @@ from ...context import Context
 from ...holding import is_refusal
 from ...reading import streamed
 from ...reading.learning import learn_from_run
+from ...reading.row_numbers import with_rowids
 from ..connections import replicas
 from ..connections.answers import arrow_wanted
 from ..connections.sessions import GroupSessions, is_loss
@@ -158,13 +159,13 @@ def run_query(
         context.execution.tier, context.execution.was_known = Tier.ROUTE, True
         return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
-    sql = with_values(sql, partial(_pivot_values, context))
+    sql = with_values(with_rowids(context, sql), partial(_pivot_values, context))
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
         return _first_rows(context, sessions, planned, sql, parameters)
     except ProgrammingError as error:
         # The text binds, so the plan has a fault. Once a transaction has failed, nothing can run in it any more.
-        is_alone = context.connections.transactions.explicit is None
+        is_alone = context.connections.transactions.current is None
         if not planned.plan.is_bound or not is_alone or error.sqlstate not in _NOT_BOUND:
             raise
         log.warning("distributed plan failed, running the query without it: %s", error.message)
@@ -180,8 +181,10 @@ def _first_rows(
     context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
 ) -> Result:
     """Run a query until it has rows to give. If a node is lost before, it begins anew with those that are left."""
-    transaction = context.connections.transactions.explicit
-    is_bound = transaction is not None and (sessions.begun or not transaction.isolation.sees_anew)
+    transaction = context.connections.transactions.current
+    is_bound = transaction is not None and (
+        sessions.begun or sessions.reads_to_write or not transaction.isolation.sees_anew
+    )
     is_once = is_bound or HANDED_IN in sql or (transaction is not None and planned.reads_here)
     left = 1 if is_once else _TRIES
     while True:
@@ -223,7 +226,8 @@ def run_plan(
     if planned.reads_here:
         return read_beside(context, sessions, planned.groups_read(), sql, start)
     known = GroupStatistics(context.gateway, sessions, planned.groups)
-    is_large = bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES
+    # Each replica numbers rows in its own way, and a write by rowid goes by the primary's.
+    is_large = "rowid" not in sql and bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES
     return start(moments.reading(context, sessions, planned.groups_read(), is_large=is_large))
 
 

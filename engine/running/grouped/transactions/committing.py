@@ -16,7 +16,7 @@ from ....groups.steps import HOME, Ask, Commit, Prepare
 from ....sql.isolation import Isolation
 from ....types import quote_string
 from ..connections.asking import ask, carry_out
-from ..connections.home import takes_part, transact_at_home
+from ..connections.home import is_primary, takes_part, transact_at_home
 
 if TYPE_CHECKING:
     from ....transactions.transaction import Transaction
@@ -29,6 +29,8 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
 
     Raises errors.Error; it is over in the groups in any case.
     """
+    if sessions.changed and is_primary(context):
+        context.gateway.sequences.settle()  # Before the values are out.
     if transaction.isolation is not Isolation.SERIALIZABLE:
         sessions.roll_back(sessions.begun - sessions.changed)  # Nothing depends on what it has there.
     changed = sessions.changed | ({HOME} if takes_part(context) else set())

@@ -88,6 +88,7 @@ def check_holds_no_snapshot(context: Context, sessions: GroupSessions) -> None:
 def _commit(context: Context, sessions: GroupSessions, transaction: Transaction, *, chain: bool) -> Result:
     own = context.connections.transactions
     try:
+        own.keys.finish()
         commit_groups(context, sessions, transaction)
     except BaseException:
         sessions.roll_back()  # Else the next statement would go on where this one was stopped.

@@ -47,8 +47,7 @@ def reading(
     """
     looks = {} if look_at_home is None else {HOME: look_at_home}
     if has_entered(context, sessions, groups):
-        transaction = context.connections.transactions.explicit
-        if transaction is not None and transaction.isolation.sees_anew:
+        if context.connections.transactions.open().isolation.sees_anew:
             _hold_still(sessions, looks | {one: partial(_hold_snapshot, sessions, one) for one in groups})
         return sessions
     lent = sessions.lend()
@@ -188,8 +187,10 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
 
     Raises errors.Error.
     """
-    transaction = context.connections.transactions.explicit
-    if transaction is None or (transaction.isolation.sees_anew and not sessions.changed):
+    transaction = context.connections.transactions.current
+    if transaction is None or (
+        transaction.isolation.sees_anew and not (sessions.changed or sessions.reads_to_write)
+    ):
         return False
     for group in groups:
         enter(context, sessions, transaction, group)

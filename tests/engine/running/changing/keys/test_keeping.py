@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.constraints import checks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
-from duckraft.engine.gateway.keys import checks
 from duckraft.engine.running.changing.keys import actions, differences, keeping
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.constraints import checks
 from duckraft.engine.database import Database
 from duckraft.engine.dbapi import connect
-from duckraft.engine.gateway.keys import checks
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 

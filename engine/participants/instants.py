@@ -6,10 +6,10 @@ have their positions in the user's text.
 
 from __future__ import annotations
 
-from ...gateway.composed import Composed
-from ...sql.determinism import instants
-from ...storage import duck
-from ...types import quote_string
+from ..gateway.composed import Composed
+from ..sql.determinism import instants
+from ..storage import duck
+from ..types import quote_string
 
 
 def with_values(connection: duck.Connection, text: str) -> Composed:

@@ -8,7 +8,7 @@ Leaves to others: taking statements apart (`forwarding/fed_statements.py`).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
 
@@ -40,18 +40,13 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
             f"this form of {statement.kind.value.upper()} cannot read distributed tables",
             hint="Rewrite it with a SELECT that returns the rows.",
         )
-    columns, result = carried_answer(context, fed.query, fed.query_parameters)
+    columns, result = carried_answer(
+        context, fed.query, fed.query_parameters, partial(context.run_for, exactly)
+    )
     with closing(result), result.fetch_record_batch() as rows:
         source = f"SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
         rest = collated_rest(context, statement, fed).replace(ALL_ROWS, source)
         return handed_in(context, rows, partial(context.run, rest, fed.rest_parameters))
-
-
-def columns_of_query(context: Context, query: str, parameters: Parameters) -> list[Column]:
-    """The columns of a query, whatever it reads. Raises errors.Error."""
-    with closing(answer(context, f"DESCRIBE {query}", parameters_in(query, parameters))) as result:
-        names, types = (column.to_pylist() for column in result.fetch_arrow_table().columns[:2])
-    return [*map(Column, names, types)]
 
 
 def _copy(statement: Statement, parameters: Parameters) -> Fed | None:
@@ -62,26 +57,21 @@ def _copy(statement: Statement, parameters: Parameters) -> Fed | None:
     return Fed(parts.query, parameters_in(parts.query, parameters), rest, parameters_in(rest, parameters))
 
 
-def carried_answer(context: Context, query: str, parameters: Parameters) -> tuple[Sequence[Column], Result]:
-    """The columns of a query, no two of one name, and its `answer` in the form that `arrived` takes for them.
+def carried_answer(
+    context: Context, query: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
+) -> tuple[Sequence[Column], Result]:
+    """The columns of a query, no two of one name, and its rows in the form that `arrived` takes for them.
 
-    Raises errors.Error.
+    run: gives exact Arrow. The rows need no connection any more. Raises errors.Error.
     """
     with context.binder.given(parameters) as binder:
         columns = binder.describe(query) or ()  # Running it tells what is wrong.
         are_distinct = len({folded(column.name) for column in columns}) == len(columns)
         if not are_distinct:
             columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()
-    if columns and (not are_distinct or any(has_union(column.type) for column in columns)):
-        return columns, answer(context, f"SELECT {leaving(columns)} FROM ({query}\n)", parameters)
-    result = answer(context, query, parameters)
-    return result.columns, result
-
-
-def answer(context: Context, query: str, parameters: Parameters) -> Result:
-    """The rows of a query as Arrow, which need no connection any more. Raises errors.Error."""
-    result = context.run_for(exactly, query, parameters)
+    is_wrapped = bool(columns) and (not are_distinct or any(has_union(column.type) for column in columns))
+    result = run(f"SELECT {leaving(columns)} FROM ({query}\n)" if is_wrapped else query, parameters)
     if not result.keep(BATCH_ROWS):
         result.move(context.gateway.scratch.path)
     result.check()
-    return result
+    return columns if is_wrapped else result.columns, result

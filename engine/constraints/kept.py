@@ -14,20 +14,20 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from ...catalog.model import ForeignKey, Table, UniqueKey
-from ...errors import ProgrammingError
-from ...lazy import dataclass
-from ...sharding import CANNOT_TELL
-from ...sharding.keys import coerce
-from ...shards.definitions import defaults_and_generated
-from ...shards.names import shard_table
-from ...sql.lexer import significant
-from ...storage import duck
-from ...types import INTEGER_TYPES, quote_identifier
-from ..collations import Collations
+from ..catalog.model import ForeignKey, Table, UniqueKey
+from ..errors import ProgrammingError
+from ..gateway.collations import Collations
+from ..lazy import dataclass
+from ..sharding import CANNOT_TELL
+from ..sharding.keys import coerce
+from ..shards.definitions import defaults_and_generated
+from ..shards.elsewhere import defining_table
+from ..sql.lexer import significant
+from ..storage import duck
+from ..types import INTEGER_TYPES, quote_identifier
 
 if TYPE_CHECKING:
-    from ..gateway import Gateway
+    from ..gateway.gateway import Gateway
 
 Value = tuple[str, ...]
 """The texts of a key's parts in one row."""
@@ -244,13 +244,16 @@ class KeptKeys:
 
     def of(self, table: Table) -> TableKeys:
         """Those about a table of the catalog in force. Raises errors.Error if DuckDB cannot be asked for types."""
-        catalog = self._gateway.catalog
+        catalog = self._gateway.placed
         tables, known = self._known
         if tables is not catalog.tables:
             known = {}
             self._known = (catalog.tables, known)
         found = known.get(table.key)
         if found is None:
+            table = (
+                catalog.tables.get(table.key, table) if table.is_distributed else table
+            )  # Its DDL takes no lock here.
             uniques = tuple(unique_of(self._gateway, table, key) for key in table.unique_keys)
             parents = tuple(
                 link_of(self._gateway, table, key, catalog.tables[key.parent_key])
@@ -273,11 +276,13 @@ def unique_of(
     if not (key.expressions or key.condition):
         return Unique(key, key_of(gateway, table, key.columns))
     with gateway.asking(about_rows=False) as own:
-        query = f"DESCRIBE SELECT {', '.join(key.parts)} FROM {shard_table(table, 0)}"
+        query = f"DESCRIBE SELECT {', '.join(key.parts)} FROM {defining_table(table)}"
         types = tuple(str(row[1]) for row in duck.rows(connection or own, query))
     reads = _reads(gateway, table, columns_in(table, key))
     is_collated = Collations(gateway.asking).has(table)
-    return Unique(key, Key(table, key.columns, key.parts, types, key.condition, reads, is_collated))
+    return Unique(
+        key, Key(_placed(gateway, table), key.columns, key.parts, types, key.condition, reads, is_collated)
+    )
 
 
 def link_of(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> Link:
@@ -309,7 +314,15 @@ def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
     types = tuple(known[name.lower()] for name in columns)
     is_collated = "VARCHAR" in types and Collations(gateway.asking).has(table)
     parts = tuple(map(quote_identifier, columns))
-    return Key(table, tuple(columns), parts, types, "", _reads(gateway, table, columns), is_collated)
+    return Key(
+        _placed(gateway, table),
+        tuple(columns),
+        parts,
+        types,
+        "",
+        _reads(gateway, table, columns),
+        is_collated,
+    )
 
 
 def shard_key_of(table: Table) -> Key:
@@ -329,7 +342,12 @@ def _reads(gateway: Gateway, table: Table, columns: Iterable[str]) -> frozenset[
     """These, folded; all columns if one of them is generated."""
     names = frozenset(name.lower() for name in columns)
     with gateway.asking(about_rows=False) as connection:
-        _, generated = defaults_and_generated(connection, shard_table(table, 0))
+        _, generated = defaults_and_generated(connection, defining_table(table))
     if names.isdisjoint(name.lower() for name in generated):
         return names
     return frozenset(column.name.lower() for column in table.columns)
+
+
+def _placed(gateway: Gateway, table: Table) -> Table:
+    """DDL knows a distributed table without its placements."""
+    return table if table.placements else gateway.placed.tables[table.key]

@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.gateway.composed import execute
-from duckraft.engine.running.changing.instants import with_values
+from duckraft.engine.participants.instants import with_values
 from duckraft.engine.sql.determinism import is_replayable
 from duckraft.engine.storage import duck
 

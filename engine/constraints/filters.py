@@ -5,6 +5,7 @@ those that came since. So a new value costs no query, and a load feeds no index.
 Promises: a shard that is not told has no such row, committed or not, provided that whoever gives a row a value holds
 its lock, then calls `note`; or holds that of all values, then calls `note_load` or `forget`. Safe for threads.
 On a replica nobody tells: there a shard that has changed since the filter was made may have any value.
+A distributed table has no filter, since every node may write it.
 Leaves to others: whether a shard that is told has the value (`finder.py`).
 """
 
@@ -17,20 +18,23 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Any
 
-from ...catalog.model import Table, UniqueKey
-from ...lazy import dataclass
-from ...shards.definitions import row_counts
-from ...shards.names import shard_table
-from ...transactions.key_locks import locked_values
-from ...transactions.watches import Watch
-from .finder import Finder, Queries, all_shards, asking, numbers_of
+from ..catalog.model import Table, UniqueKey
+from ..gateway.connections.carrying import BATCH_ROWS
+from ..lazy import dataclass
+from ..participants.interface import Mark, Scan, Scans
+from ..shards.definitions import row_counts
+from ..shards.names import shard_table
+from ..storage import duck
+from ..transactions.key_locks import locked_values
+from ..transactions.watches import Watch
+from .finder import Finder, all_shards, numbers_of
 from .kept import KeptKeys, Key, Unique, Value
 
 if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
 
-    from ..gateway import Gateway
+    from ..gateway.gateway import Gateway
 
 MOST_ROWS = 1 << 25
 """A larger table has no filter: it would take more than 256 MB."""
@@ -62,17 +66,14 @@ class _Filter:
 
 @dataclass(frozen=True, slots=True)
 class Loaded:
-    """The rows of an INSERT. conditions: by shard, that for them."""
+    """The rows of an INSERT. marks: by shard, after which they came."""
 
     count: int
-    conditions: Mapping[int, str]
+    marks: Mapping[int, Mark]
 
-    def asking(self, table: Table, select: str, condition: str) -> Queries:
-        """The same query of them for each shard."""
-        return {
-            shard: f"SELECT {select} FROM {shard_table(table, shard)} WHERE {own} AND {condition}"
-            for shard, own in self.conditions.items()
-        }
+    def asking(self, select: str, condition: str) -> Scans:
+        """The same scan of them in each shard."""
+        return {shard: Scan(select, condition, mark) for shard, mark in self.marks.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +125,7 @@ class Filters:
             return None
         if (known.rows or 0) + loaded.count > MOST_ROWS:
             return None
-        queries = loaded.asking(key.table, hashed(key), key.present)
+        queries = loaded.asking(hashed(key), key.present)
         by_shard = {
             shard: np.sort(finder.numbers(key.table, shard, query)) for shard, query in queries.items()
         }
@@ -261,10 +262,16 @@ class Filters:
         import numpy as np
 
         key = unique.key
-        queries = asking(key.table, all_shards(key.table), hashed(key), key.present)
+        scan = f"SELECT {hashed(key)} FROM"
+        queries = (
+            f"{scan} {shard_table(key.table, one)} WHERE {key.present}" for one in all_shards(key.table)
+        )
         self._gateway.transactions.show(key.table.homes)
         with self._gateway.asking(about_rows=False) as connection:
-            return [[np.sort(numbers_of(connection, query))] for query in queries.values()]
+            return [
+                [np.sort(numbers_of(duck.arrow_stream(connection, query, None, BATCH_ROWS)))]
+                for query in queries
+            ]
 
 
 def locate(gateway: Gateway, table: Table, key: UniqueKey, given: Sequence[Sequence[Any]]) -> Located | None:

@@ -3,6 +3,9 @@
 Who gives a row a unique value has that value alone. Who adds a row that refers to a value shares it, and who takes the
 value from the parent has it alone. So of two transactions that together would break a key, the second sees the first.
 Beyond `FEW` values the lock is that of all, and the check one query over the tables.
+Each replication group has its own lock table. A check locks its values in the groups that it has written and in those
+that it will read, all before it reads. A lock in a written group lasts until the write is visible there, even across a
+failover, so it does not matter when the others end, and any node can coordinate.
 Promises: what is committed has no duplicate and no orphan, at any isolation level.
 Leaves to others: which values a statement has changed (`running/changing/keys/`), when checks run
 (`connections/key_checking.py`).
@@ -14,18 +17,16 @@ from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import replace
 
-from ...errors import IntegrityError, Violated
-from ...lazy import dataclass
-from ...storage import duck
-from ...transactions import key_locks
+from ..errors import IntegrityError, Violated
+from ..lazy import dataclass
+from ..participants.interface import ValueWait
+from ..transactions.key_locks import Purpose, ValueLock
 from .filters import Filters, Loaded, hashed
-from .finder import Finder, all_shards, asking, numbered
-from .kept import FEW, Key, Link, Unique, Value
+from .finder import Finder, all_shards, asking, numbered, shards_of
+from .kept import FEW, KeptKeys, Key, Link, Unique, Value
 
 _MOST_SORTED = 1 << 24
 """So many hashes are in memory at a time, twice: 256 MB."""
-
-_IS_NEW = f"rowid >= {duck.FIRST_NEW_ROW}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,31 +74,26 @@ class UniqueCheck:
         filters, key = self.finder.gateway.shared(Filters), self.unique.key
         loaded = None if self.unique.definition.deferrable else self.loaded
         is_filtered = loaded is not None and filters.want_for(self.unique, loaded)
-        self._lock(None)
+        lock_unique(self.finder, self.unique, None)
         suspects = filters.note_load(self.finder, self.unique, loaded) if loaded and is_filtered else None
         if loaded is None or suspects is None or len(suspects) > FEW:
             filters.forget(self.unique)
             check_unique(self.finder, self.unique)
         elif suspects:
             is_suspect = f"{key.present} AND {hashed(key)} IN ({', '.join(map(str, suspects))})"
-            queries = loaded.asking(key.table, f"DISTINCT {', '.join(key.texts)}", is_suspect)
+            queries = loaded.asking(f"DISTINCT {', '.join(key.texts)}", is_suspect)
             _refuse_repeated(self.unique, self.finder.count(key, self.finder.rows(key.table, queries)))
 
     def would_hold(self) -> bool:
         """As `run`, before a row has the value: whether none has it."""
         return not self._count(self.placed or ())
 
-    def _lock(self, values: Collection[Value] | None) -> None:
-        key_locks.lock_unique(
-            self.finder.transactions.keys.locking(), self.unique.key.table, self.name, values
-        )
-
     def _count(self, placed: Sequence[tuple[int, Value]]) -> Counter[Value]:
         """Lock the values; how many rows have those of them that may be there twice."""
         filters = self.finder.gateway.shared(Filters)
         rows = Counter(value for _, value in placed)
         filters.want(self.unique)
-        self._lock(rows)
+        lock_unique(self.finder, self.unique, rows)
         known = {value: filters.shards(self.unique, value) for value in rows}
         filters.note(self.unique, placed)
         doubtful = {value for value, shards in known.items() if shards != [] or rows[value] > 1}
@@ -159,25 +155,16 @@ class LinkCheck:
             return None
         return replace(self, only_new=False, is_anywhere=True)
 
-    def lock(self) -> None:
-        """Raises as locks do."""
-        parent = self.link.parent
-        lock = key_locks.lock_taken if self.are_gone else key_locks.lock_referred
+    def lock(self, wait: ValueWait = "wait") -> bool:
+        """Lock the values; False if one was skipped. Raises as locks do."""
+        finder, parent, child = self.finder, self.link.parent, self.link.child
         values = self.values if self.link.by_value else None
-        lock(self.finder.transactions.keys.locking(), parent.table, parent.columns, values)
-
-    def try_lock(self) -> bool:
-        """As `lock` for values that come, if that need not wait; whether it has all of them."""
-        parent, locking = self.link.parent, self.finder.transactions.keys.locking()
-        return key_locks.lock_referred(
-            replace(locking, wait="skip"), parent.table, parent.columns, self.values
-        )
-
-    def await_lock(self) -> None:
-        """Return when `try_lock` would have succeeded a moment ago. Raises as locks do."""
-        parent = self.link.parent
-        key_locks.await_referred(
-            self.finder.transactions.keys.locking(), parent.table, parent.columns, self.values or ()
+        purpose = Purpose.TAKEN if self.are_gone else Purpose.REFERRED
+        lock = ValueLock(purpose, parent.table.key, ", ".join(parent.columns), values)
+        children = shards_of(child, values) if self.are_gone else finder.written(child.table)
+        return all(
+            finder.participant(table).lock_values(table, shards, lock, wait)
+            for table, shards in ((parent.table, shards_of(parent, values)), (child.table, children))
         )
 
     def would_hold(self) -> bool:
@@ -200,6 +187,23 @@ class LinkCheck:
             raise _orphan_error(link, orphan, are_gone=self.are_gone)
 
 
+def whole_checks(finder: Finder, names: Collection[str]) -> list[UniqueCheck | LinkCheck]:
+    """Checks of all rows, for the constraints of distributed tables that have these names."""
+    checks: list[UniqueCheck | LinkCheck] = []
+    for one in finder.gateway.catalog.grouped.values() if names else ():
+        keys = finder.gateway.shared(KeptKeys).of(one.table)
+        checks += [UniqueCheck(finder, unique, None) for unique in keys.uniques]
+        checks += [LinkCheck(finder, link, None, are_gone=False, is_anywhere=True) for link in keys.parents]
+    return [check for check in checks if check.name in names]
+
+
+def lock_unique(finder: Finder, unique: Unique, values: Collection[Value] | None) -> None:
+    """Lock values that come to a unique key, or for None all. Raises errors.Error."""
+    table, listed = unique.key.table, None if values is None else frozenset(values)
+    lock = ValueLock(Purpose.UNIQUE, table.key, unique.definition.name, listed)
+    finder.participant(table).lock_values(table, shards_of(unique.key, values), lock)
+
+
 def check_unique(finder: Finder, unique: Unique) -> None:
     """Raise IntegrityError if two rows of the table have the same value.
 
@@ -209,11 +213,11 @@ def check_unique(finder: Finder, unique: Unique) -> None:
 
     key, table, shards = unique.key, unique.key.table, all_shards(unique.key.table)
     own_hash = f"system.main.hash({', '.join(key.compared)})"
-    rows = sum(count for (count,) in finder.rows(table, asking(table, shards, "count(*)", "true")))
+    rows = sum(count for (count,) in finder.rows(table, asking(shards, "count(*)", "true")))
     passes = rows // _MOST_SORTED + 1
     for number in range(passes):
         is_in_pass = f"{own_hash} % {passes} = {number}" if passes > 1 else "true"
-        queries = asking(table, shards, own_hash, f"{key.present} AND {is_in_pass}")
+        queries = asking(shards, own_hash, f"{key.present} AND {is_in_pass}")
         hashes = np.concatenate([finder.numbers(table, shard, query) for shard, query in queries.items()])
         hashes.sort()
         suspects = np.unique(hashes[1:][hashes[1:] == hashes[:-1]])
@@ -238,16 +242,15 @@ def _any_orphan(
     if not shards:
         return None
     child, parent = link.child, link.parent
-    condition = f"{child.present} AND {_IS_NEW}" if only_new else child.present
     same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
     texts = ", ".join(f"CAST(c.v{at} AS VARCHAR)" for at in range(len(child.parts)))
     with finder.gathering() as gathering:
         # The child first: the parent of a row that others have committed is there by the time that it is looked for.
         children = gathering.relation(
-            child.table, asking(child.table, shards, numbered(child.compared), condition)
+            child.table, asking(shards, numbered(child.compared), child.present, () if only_new else None)
         )
         parents = gathering.relation(
-            parent.table, asking(parent.table, all_shards(parent.table), numbered(parent.compared), "true")
+            parent.table, asking(all_shards(parent.table), numbered(parent.compared), "true")
         )
         found = gathering.rows(
             f"SELECT {texts} FROM {children} AS c ANTI JOIN {parents} AS p ON {same} LIMIT 1"

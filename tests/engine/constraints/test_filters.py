@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.constraints import filters
+from duckraft.engine.constraints.finder import Finder
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.keys import filters
-from duckraft.engine.gateway.keys.finder import Finder
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 import uuid
 from collections.abc import Iterator, Sequence
 
-from ...gateway.connections.carrying import bring, described
-from ...gateway.connections.transport import can_be_carried
-from ...storage import duck
-from ...storage.rows import Rows, arrow_carries, rows_of
-from ...types import quote_identifier
+from ..gateway.connections.carrying import bring, described
+from ..gateway.connections.transport import can_be_carried
+from ..storage import duck
+from ..storage.rows import Rows, arrow_carries, rows_of
+from ..types import quote_identifier
 
 
 def logged_rows(

@@ -1,1 +1,0 @@
-"""Statements that write or lock rows of distributed tables."""

@@ -1,0 +1,91 @@
+"""Keeps writers away from distributed tables while their constraints or triggers change.
+
+Only the metadata group's catalog has these, yet any node may write, by a catalog that lags. So such DDL is a
+transaction that holds the catalog locks of the groups. It gives the tables a new version, then each group's catalog.
+Promises: a write has committed before the DDL reads rows, or is refused by its group and planned again
+(`connections/outdated.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from ....gateway.connections.reach import reached
+from ....sql.classify import StatementKind
+from ....sql.constraints import index_clause, unique_keys_in
+from ....sql.lexer import significant
+from ....sql.statement import Statement
+from ....sql.triggers import trigger_and_table
+from ...defining.added_unique import item_added
+from ...defining.definitions import changing_definitions
+from ...defining.foreign_keys import keys_to
+from ...defining.unique_keys import is_kept, is_kept_index
+from ..connections.sessions import sessions_of
+from ..names.naming import find, named
+from .alterations import behind_name
+from .taking_part import take_part
+
+if TYPE_CHECKING:
+    from ....catalog.model import GroupedTable, Table
+    from ...context import Context
+
+# A transaction that has changed a type keeps the catalog lock, since it cannot tell which tables depend on that.
+_CLOSE, _OPEN = 'CREATE TYPE "duckraft fence" AS INTEGER', 'DROP TYPE "duckraft fence"'
+
+
+def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
+    """The distributed tables to whose writes DDL may add a rule, or whose keys it may change."""
+    catalog, kind, text = context.gateway.catalog, statement.kind, statement.text
+    if statement.object_kind == "TRIGGER":
+        # An outdated trigger only sends a write to the primary, which knows better.
+        parts = None if kind is StatementKind.DROP else trigger_and_table(text)
+        return [one] if parts is not None and (one := find(context, parts[1])) is not None else []
+    words = {lexeme.upper for lexeme in significant(text)}
+    if kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and "REFERENCES" in words:
+        mentioned = reached(text, catalog, (one.table for one in catalog.grouped.values()))
+        return [] if statement.is_temporary else [catalog.grouped[table.key] for table in mentioned]
+    drops_index = kind is StatementKind.DROP and statement.object_kind == "INDEX"
+    if not drops_index and kind not in (StatementKind.ALTER, StatementKind.CREATE_INDEX):
+        return []
+    may_change = not words.isdisjoint({"DROP", "RENAME", "TYPE", "PRIMARY"})
+    return [
+        one
+        for one in named(context, statement)
+        if _adds_unique(one.table, statement)
+        or (may_change and (one.table.kept_keys or keys_to(catalog, one.table)))
+    ]
+
+
+def _adds_unique(table: Table, statement: Statement) -> bool:
+    """Whether it adds a unique key that no group could enforce alone."""
+    if statement.kind is not StatementKind.CREATE_INDEX:
+        item = item_added(behind_name(statement.text))
+        return item is not None and any(is_kept(table, clause) for clause in unique_keys_in(item))
+    lexemes = significant(statement.text)
+    clause = index_clause(statement.text, lexemes)
+    return clause is not None and lexemes[1].upper == "UNIQUE" and is_kept_index(table, clause)
+
+
+@contextmanager
+def fenced(context: Context, tables: Sequence[GroupedTable]) -> Iterator[None]:
+    """Around DDL for which `fenced_tables` gave these, in a transaction block if there are any. Raises errors.Error."""
+    gateway, transactions, sessions = context.gateway, context.connections.transactions, sessions_of(context)
+    if not tables:
+        yield
+        return
+    transactions.definitions.lock(transactions.open(), lambda _: False)
+    tables = [now for one in tables if (now := gateway.catalog.grouped.get(one.table.key)) is not None]
+    groups = sorted({group for one in tables for group in one.groups})
+    take_part(context, groups)
+    for group in groups:
+        sessions.execute(group, _CLOSE).close()
+    with changing_definitions(context, Statement(_CLOSE)):
+        catalog = gateway.catalog
+        for one in tables:
+            catalog = catalog.with_table(one.table)
+        gateway.views.publish(catalog)
+    yield
+    for group in groups:
+        sessions.execute(group, _OPEN).close()
