@@ -316,6 +316,8 @@ class Replica:
                 continue
             if journal.size_bytes < min(AWAITED_BYTES, _AWAITED_PART * most) and self.is_awaited():
                 continue
+            if self.gateway.transactions.staged.defers_checkpoint():
+                continue
             for number, store in list(self.gateway.transactions.stores.items()):
                 part = self._log.shard_log(number)
                 if part.last_sequence > part.covered:

@@ -74,10 +74,11 @@ class _Entry:
 class _Ready(_Entry):
     """An open DuckDB transaction that is to be committed: that of one request, or of many small ones.
 
-    applied: whether DuckDB has committed it.
+    staged: as `ShardWriter.staged`. applied: whether DuckDB has committed it.
     """
 
     connection: duck.Connection
+    staged: duck.Connection | None = None
     applied: bool = field(default=False, init=False)
 
 
@@ -272,7 +273,7 @@ class GroupCommit:
         except Error as error:
             request.error = error
             return []
-        return [_Ready([request], body, request.writer.connection)]
+        return [_Ready([request], body, request.writer.connection, request.writer.staged)]
 
     def _run(self, writes: list[SmallWrite]) -> list[_Ready]:
         """Run the small writes on a connection of the shard's own."""
@@ -343,7 +344,7 @@ class GroupCommit:
                     one.fail(behind(self._store.failure))
                     continue
                 try:
-                    self._store.apply(one.connection, one.sequence)
+                    self._store.apply(one.connection, one.sequence, one.staged)
                     one.applied = True
                     self._store.on_applied(one.sequence)
                     crashpoints.reach("decision-applied")

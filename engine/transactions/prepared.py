@@ -39,6 +39,7 @@ from .transaction import State, Transaction
 from .writer import LARGE_BYTES, ShardWriter
 
 if TYPE_CHECKING:
+    from .staged_writes import StagedWrites
     from .waiting import Locks
 
 NAME_BYTES_MAX = 199
@@ -112,8 +113,9 @@ class PreparedTransactions:
     active: the transactions of the database, by id.
     """
 
-    def __init__(self, locks: Locks, active: dict[str, Transaction]) -> None:
+    def __init__(self, locks: Locks, active: dict[str, Transaction], staged: StagedWrites) -> None:
         self._locks = locks
+        self._staged = staged
         self._active = active
         self._known: dict[str, Prepared] = {}
         self._guard = threading.Lock()
@@ -275,6 +277,7 @@ class PreparedTransactions:
             self._forget()
 
     def _forget(self) -> None:
+        self._staged.discard()
         for prepared in list(self._known.values()):
             if prepared.head is None:
                 prepared.is_lost = True
@@ -283,6 +286,7 @@ class PreparedTransactions:
                 self._let_go(prepared.transaction)
 
     def _let_go(self, transaction: Transaction) -> None:
+        self._staged.discard(transaction.id)  # First: it would conflict with the next holder of the locks.
         transaction.state = State.ENDED
         self._active.pop(transaction.id, None)
         self._locks.release_all(transaction.id)

@@ -30,6 +30,7 @@ from .gathering import Crowd
 from .group_commit import GroupCommit
 from .memtable import Memtable, PlainRow
 from .participant import Participant
+from .staged_writes import StagedWrites
 
 CHECKPOINT_BYTES = 64 << 20
 CHECKPOINT_ENTRIES = 100_000
@@ -63,6 +64,7 @@ class ShardStore:
         gate: CommitGate,
         applying: Applying,
         settle_outcomes: Callable[[], None],
+        staged: StagedWrites,
         crowd: Crowd | None = None,
     ) -> None:
         self.number = number
@@ -79,6 +81,7 @@ class ShardStore:
         """The sequence of the last entry that was applied."""
         self._instance = instance
         self._settle_outcomes = settle_outcomes
+        self._staged = staged
         self.appending: AbstractContextManager[object] = nullcontext()
         """Held while commits are put into the log that are applied together."""
         self.need_not_wait: Callable[[int], None] = lambda _: None
@@ -157,14 +160,19 @@ class ShardStore:
             with suppress(Error):
                 self.append(EntryKind.ABORT, transaction, b"")
 
-    def apply(self, connection: duck.Connection, sequence: int) -> None:
+    def apply(
+        self, connection: duck.Connection, sequence: int, staged: duck.Connection | None = None
+    ) -> None:
         """Commit an open DuckDB transaction as the entry of this sequence. The caller holds `mutex` and is in the gate.
 
+        staged: a second transaction that belongs to the same entry. No checkpoint can come between the two.
         Raises errors.Error; then the shard has failed, since its file no longer follows its log.
         """
         try:
             self.memtable.bring()  # Seldom: whoever commits has done it before the log had anything.
             with interruption.undisturbed():
+                if staged is not None:
+                    self._execute(staged, "COMMIT")
                 self._execute(connection, "COMMIT")
         except Error as error:
             self.fail(error)
@@ -213,6 +221,7 @@ class ShardStore:
         if self._copies or (self._backups and not is_urgent):
             return False
         self.overrun_backups += self._backups
+        self._staged.discard()  # On all shards: a writer also has a snapshot of those that it has read.
         self.memtable.bring()
         crashpoints.reach("checkpoint-begun")
         connection = self._instance.cursor()
@@ -262,6 +271,8 @@ class ShardStore:
         log = self.log
         if log is None or (log.size_bytes < self._due_bytes and log.last_sequence < self._due_sequence):
             return
+        if self._staged.defers_checkpoint():
+            return
         done = False
         with suppress(Error):
             done = self._checkpoint()
@@ -271,6 +282,7 @@ class ShardStore:
 
     def close(self) -> None:
         """Give up the connections and the log. Raises errors.Error; then DuckDB must write no file any more."""
+        self._staged.discard()
         self.memtable.close()
         self.group.close()
         if self.log is not None:

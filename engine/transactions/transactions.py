@@ -29,6 +29,7 @@ from .locks import Mode, Resource, rows_on
 from .lull import Lull
 from .prepared import PreparedTransactions
 from .snapshots import Snapshots
+from .staged_writes import StagedWrites
 from .transaction import State, Transaction
 from .waiting import IfTaken, Locks
 from .watches import Watches
@@ -93,7 +94,8 @@ class Transactions:
         """Gives the number of the layout in force."""
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
-        self.prepared = PreparedTransactions(self.locks, self.active)
+        self.staged = StagedWrites(time.monotonic)
+        self.prepared = PreparedTransactions(self.locks, self.active, self.staged)
         self.outcomes = {"committed": 0, "rolled back": 0}
         """How many have ended so."""
         self._counting = Lock()
@@ -117,7 +119,7 @@ class Transactions:
         from .store import ShardStore
 
         settle = partial(settle_outcomes, self.stores)
-        store = ShardStore(number, log, instance, self.gate, self._applying, settle, crowd=self._crowd)
+        store = ShardStore(number, log, instance, self.gate, self._applying, settle, self.staged, self._crowd)
         if self.cluster_log is not None:
             store.is_replicated = True
             store.appending = self.cluster_log.appending
@@ -263,7 +265,7 @@ class Transactions:
                 self.leave_in_doubt(transaction, [writer.number for writer in writers], error)
             raise
         for writer in writers:
-            writer.is_open = False
+            writer.finish()
             writer.store.keep_from.pop(transaction.log_id, None)
             transaction.sequence = max(transaction.sequence, writer.sequence)
         transaction.committed = True

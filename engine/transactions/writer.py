@@ -18,6 +18,7 @@ from ..storage.operations import Operation, apply, decode, encode, joined
 from ..storage.settings import Settings, deviating
 from ..types import Parameters
 from .memtable import PlainRow
+from .staged_writes import roll_back_and_close
 
 if TYPE_CHECKING:
     from .store import ShardStore
@@ -44,6 +45,8 @@ class ShardWriter:
         self.is_open = False
         self.rows: Sequence[PlainRow] = ()
         """What the memtable gets with the commit. Then there is no DuckDB transaction, and nothing else is changed."""
+        self.staged: duck.Connection | None = None
+        """In COMMIT PREPARED: the prepared transaction's own connection, which commits or rolls back with this one."""
         self.sequence = 0
         """Of its commit in the log."""
         self.committed: int | None = None
@@ -67,6 +70,14 @@ class ShardWriter:
         """Whether operations are wanted at all."""
         return self._rebuilds or self.store.log is not None
 
+    @property
+    def is_large(self) -> bool:
+        """Whether it has logged operations before its commit, or would have but for a savepoint."""
+        return bool(self._logged) or self._has_many_rows()
+
+    def _has_many_rows(self) -> bool:
+        return sum(len(one.rows.data) for one in self._pending if one.rows is not None) >= LARGE_BYTES
+
     def begin(self) -> None:
         """Begin the DuckDB transaction; its snapshot is taken when it first looks at the shard."""
         self.is_open = True  # First: one that is interrupted may have begun.
@@ -89,10 +100,9 @@ class ShardWriter:
         if not self.recording:
             return
         self._pending.append(operation)
-        if operation.rows is not None and self.store.log is not None and not self._keeps:
-            size = sum(len(one.rows.data) for one in self._pending if one.rows is not None)
-            if size >= LARGE_BYTES:
-                self.log_pending()
+        may_log = self.store.log is not None and not self._keeps
+        if operation.rows is not None and may_log and self._has_many_rows():
+            self.log_pending()
 
     def log_pending(self) -> None:
         """Have the log take now what it would get with the commit. Raises errors.Error."""
@@ -136,10 +146,20 @@ class ShardWriter:
         if self.rows:
             self.store.keep(self.rows, sequence)
         else:
-            self.store.apply(self.connection, sequence)
+            self.store.apply(self.connection, sequence, self.staged)
+
+    def finish(self) -> None:
+        """Its transaction has committed."""
+        self.is_open = False
+        if self.staged is not None:
+            self.staged.close()
+            self.staged = None
 
     def roll_back(self) -> None:
         """Leave the DuckDB transaction; one that DuckDB has already ended counts as left. Raises errors.Error."""
+        if self.staged is not None:
+            roll_back_and_close(self.staged)
+            self.staged = None
         if not self.is_open:
             return
         self.is_open = False

@@ -21,6 +21,7 @@ from ...transactions.transaction import State, Transaction
 from ...transactions.writer import ShardWriter
 
 if TYPE_CHECKING:
+    from .session_connections import SessionConnections
     from .transactions import SessionTransactions
 
 
@@ -43,6 +44,7 @@ class Preparing:
             with own.definitions.committing(transaction):
                 own.leave()
         except BaseException:
+            own.shared.staged.discard(transaction.id)
             with suppress(Error):
                 own.roll_back()
             if prepared is not None:
@@ -53,6 +55,18 @@ class Preparing:
         finally:
             own.definitions.settle()
         return True
+
+    def stage(self, transaction: Transaction, writer: ShardWriter, connections: SessionConnections) -> None:
+        """Take a writer's DuckDB transaction out of the session, open if possible. Raises errors.Error."""
+        # An in-memory database has no checkpoints, so nothing would ever end the old snapshot.
+        if not (writer.changed and writer.is_open) or writer.store.log is None:
+            writer.roll_back()
+            return
+        own = self._transactions
+        own.snapshots.disown(writer.connection)
+        connection = connections.give_away(writer.connection)
+        writer.is_open = False
+        own.shared.staged.add(transaction.id, writer.number, connection, is_large=writer.is_large)
 
     def _keep(self, prepared: Prepared, owner: Owner) -> None:
         """Commit what is kept of a transaction, which is in no session any more. Raises errors.Error."""
@@ -74,6 +88,7 @@ class Preparing:
                 changed = [writer for writer in writers if writer.changed]
                 head = stored.write(head, changed, homes[head.home], makes_table=makes_table)
         except BaseException as error:
+            own.shared.staged.discard(transaction.id)
             if own.shared.cluster_log is None and not _is_undone(error, keeping):
                 # It keeps its locks until the next opening of the database tells.
                 transaction.state = State.IN_DOUBT
@@ -123,11 +138,14 @@ class Preparing:
 
     def _repeat(self, head: Head, writers: Mapping[int, ShardWriter]) -> None:
         """Do what a transaction has done, on rows that its locks have kept as it found them."""
+        for number in head.shards:
+            writers[number].staged = self._transactions.shared.staged.take(head.transaction, number)
         settings = self._transactions.deviating()
         for number, body in stored.operations(head, writers[head.home]):
             for operation in decode(body):
                 interruption.check()
-                apply(writers[number].connection, operation, settings)
+                if writers[number].staged is None:
+                    apply(writers[number].connection, operation, settings)
                 writers[number].record(operation)
 
 

@@ -313,6 +313,10 @@ class SessionSnapshots:
         if self._reading is connection:
             self._reading = None
 
+    def disown(self, connection: duck.Connection) -> None:
+        """A writer's connection has left the session: ending the snapshots must not commit its transaction."""
+        self._held = [one for one in self._held if one is not connection]
+
     def refresh(
         self,
         transaction: Transaction,

@@ -157,7 +157,7 @@ class SessionTransactions:
         if transaction.has_written:
             check_new_rows(transaction.writers, self.shared.indexes_written(transaction))
         for writer in transaction.writers.values():
-            writer.roll_back()
+            self.preparing.stage(transaction, writer, self._connections)
         interruption.decide()
         self._release("COMMIT")  # What the session has made for itself stays.
         if transaction.snapshot is not None:

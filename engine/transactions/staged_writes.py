@@ -1,0 +1,69 @@
+"""The open DuckDB transactions of prepared transactions, so that COMMIT PREPARED need not execute anything again.
+
+They are only a cache of the stored operations (`prepared.py`) and may be discarded at any time. Every checkpoint
+discards them, because DuckDB cannot write one while they are open.
+Promises: each connection is either taken once or rolled back. When a method returns, no rollback is still under way, so
+the caller may write the same rows. Safe for threads.
+Leaves to others: the locks that keep the staged writes valid (`prepared.py`), committing them (`writer.py`).
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+
+from ..errors import Error
+from ..storage import duck
+
+CHECKPOINT_DELAY_S = 30.0
+"""How long automatic checkpoints are deferred at most. A large load makes one due just when it is prepared."""
+
+
+class StagedWrites:
+    """Those of one database, by transaction id and shard. clock: monotonic, in seconds."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._connections: dict[tuple[str, int], duck.Connection] = {}
+        self._large: set[tuple[str, int]] = set()
+        self._deferred_since_s: float | None = None
+
+    def add(self, transaction: str, number: int, connection: duck.Connection, *, is_large: bool) -> None:
+        """Take ownership of a connection that has all of a transaction's writes to a shard, uncommitted."""
+        with self._lock:
+            self._connections[transaction, number] = connection
+            if is_large:
+                self._large.add((transaction, number))
+
+    def take(self, transaction: str, number: int) -> duck.Connection | None:
+        """Pass ownership of a connection to the caller; None if the writes are not staged."""
+        with self._lock:
+            self._large.discard((transaction, number))
+            return self._connections.pop((transaction, number), None)
+
+    def discard(self, transaction: str | None = None) -> None:
+        """Roll back the staged writes of one transaction, or of all."""
+        with self._lock:
+            for key in [key for key in self._connections if transaction in (None, key[0])]:
+                self._large.discard(key)
+                roll_back_and_close(self._connections.pop(key))
+            if transaction is None:
+                self._deferred_since_s = None
+
+    def defers_checkpoint(self) -> bool:
+        """Whether an automatic checkpoint that is due should wait, because it would discard large writes."""
+        with self._lock:
+            if not self._large:
+                return False
+            if self._deferred_since_s is None:
+                self._deferred_since_s = self._clock()
+            return self._clock() - self._deferred_since_s < CHECKPOINT_DELAY_S
+
+
+def roll_back_and_close(connection: duck.Connection) -> None:
+    """Dispose of a staged connection."""
+    with suppress(Error):  # A failed COMMIT has already ended the transaction.
+        duck.clean_up(connection, "ROLLBACK")
+    connection.close()
