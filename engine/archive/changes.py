@@ -50,7 +50,12 @@ class Parts:
 
     def __iter__(self) -> Iterator[tuple[int, bytes]]:
         for shard, part in self._parts:
-            yield shard, part if isinstance(part, bytes) else self._fetch(part)
+            yield shard, self._fetch(part)
+
+    def operations_on(self, shard: int) -> Iterator[Operation]:
+        """What the committed transaction executes on one of its shards. Raises errors.Error."""
+        *earlier, last = (part for number, part in self._parts if number == shard)
+        return operations.of_commit(map(self._fetch, earlier), self._fetch(last))
 
     def _put_aside(self, data: bytes) -> range:
         try:
@@ -65,7 +70,9 @@ class Parts:
             raise file_error(error, "could not spill a large archived transaction to a file") from None
         return range(start, start + len(data))
 
-    def _fetch(self, place: range) -> bytes:
+    def _fetch(self, place: bytes | range) -> bytes:
+        if isinstance(place, bytes):
+            return place
         try:
             with open(self._file or -1, "rb", closefd=False) as file:
                 file.seek(place.start)
@@ -100,7 +107,7 @@ class Commit:
 
     def operations(self) -> Iterator[tuple[int, Operation]]:
         """What it does, with the shard of each. Raises errors.Error."""
-        return ((shard, one) for shard, data in self.parts for one in operations.decode(data))
+        return ((shard, one) for shard in sorted(self.shards) for one in self.parts.operations_on(shard))
 
 
 @dataclass(frozen=True, slots=True)

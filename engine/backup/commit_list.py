@@ -19,15 +19,14 @@ from ..gateway.names import REPLACEMENT
 from ..sql.classify import classify
 from ..sql.lexer import significant
 from ..sql.moments import datetime_of
-from ..sql.target import name_of_target
+from ..sql.target import beginning_of, name_of_target
+from ..storage.operations import RUN_PREPARED, Operation, StoredParts
 from .browsing import changes_in
 
 _Key = tuple[str, str]
 _Deed = tuple[str, _Key | None]
 """A verb, and the folded schema and name of its table."""
 
-_HEAD = 1000
-"""So much of a statement has its verb and its table."""
 _MOST_DEEDS = 8
 _OF_STATES = {TableState.CREATING: "CREATE TABLE", TableState.DROPPING: "DROP TABLE"}
 
@@ -60,15 +59,14 @@ def last_commits(
 
 
 def _of_commit(commit: Commit) -> list[_Deed]:
-    deeds = (_of_statement(_head(operation.sql)) for _, operation in commit.operations())
+    deeds = (_of_statement(sql) for _, operation in commit.operations() for sql in _summary(operation))
     return [deed for deed in dict.fromkeys(deeds) if deed is not None]
 
 
-def _head(sql: str) -> str:
-    head = sql[:_HEAD]
-    if "--" in head or "/*" in head:
-        return " ".join(lexeme.text for lexeme in significant(sql)[:_HEAD])
-    return sql.lstrip()[:_HEAD]
+def _summary(operation: Operation) -> Sequence[str]:
+    if operation.sql == RUN_PREPARED:
+        return StoredParts.of(operation).summary
+    return [beginning_of(operation.sql)]
 
 
 @lru_cache(maxsize=1024)

@@ -172,10 +172,10 @@ class Replayed:
             connection = self._connections[number] = self.gateway.instance.cursor()
             settings.settle(connection)
             use_shard(connection, number)
-        parts = (data for commit in commits for shard, data in commit.parts if shard == number)
+        logged = (one for commit in commits for one in commit.parts.operations_on(number))
         try:
             duck.execute(connection, "BEGIN")
-            for operation in operations.joined(one for data in parts for one in operations.decode(data)):
+            for operation in operations.joined(logged):
                 operations.apply(connection, operation)
             duck.execute(connection, "COMMIT")
         except Error:

@@ -13,8 +13,9 @@ import logging
 import re
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from itertools import groupby
 
 from ..catalog.model import Catalog
 from ..catalog.store import decode as decode_catalog
@@ -22,7 +23,7 @@ from ..errors import Error, LogDamagedError, OperationalError
 from ..gateway.gateway import Gateway
 from ..running.defining.dropped_indexes import warn
 from ..storage import duck, settings, shard
-from ..storage.operations import apply, decode, joined
+from ..storage.operations import Operation, apply, joined, of_commit
 from ..transactions.expression_indexes import ExpressionIndex
 from ..transactions.store import ShardStore
 from .journal import BaseBackupNeededError, Journal
@@ -188,10 +189,7 @@ class Replay:
                 held.enter_context(stores[number].mutex)
                 stores[number].check()
             try:
-                ran = [
-                    self._run(number, [each for _, each in operations])
-                    for number, operations in by_shard.items()
-                ]
+                ran = [self._run(number, operations) for number, operations in by_shard.items()]
                 if any(ran):
                     self._gateway.expression_indexes.forget()
                     indexes = []
@@ -220,7 +218,7 @@ class Replay:
                         found.setdefault(number, []).append((change.index, operations))
         return found
 
-    def _run(self, number: int, operations: Sequence[bytes]) -> bool:
+    def _run(self, number: int, operations: Sequence[tuple[int, bytes]]) -> bool:
         """Run operations in a new transaction of DuckDB's on a shard; whether any has changed definitions."""
         connection = self._connections.get(number)
         if connection is None:
@@ -229,7 +227,7 @@ class Replay:
             shard.use(connection, number)
         duck.execute(connection, "BEGIN")
         defines = False
-        for operation in joined(one for encoded in operations if encoded for one in decode(encoded)):
+        for operation in joined(_decoded(operations)):
             apply(connection, operation)
             defines = defines or _DEFINITION.match(operation.sql) is not None
         return defines
@@ -248,6 +246,13 @@ class Replay:
         for index, encoded in operations:
             part.note(index, len(encoded))
         store.checkpoint_if_due()
+
+
+def _decoded(operations: Sequence[tuple[int, bytes]]) -> Iterator[Operation]:
+    """What commits execute on one shard. The records of one commit have the same index."""
+    for _, records in groupby(operations, key=lambda one: one[0]):
+        *earlier, last = (encoded for _, encoded in records)
+        yield from of_commit(earlier, last)
 
 
 def _catalog_in(record: Record) -> Catalog:

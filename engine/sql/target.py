@@ -16,6 +16,15 @@ _BEHIND_VERB = {
     "COPY": (),
 }
 """What may stand between the verb of a change and its target: words that are no names there."""
+_BEGINNING = 1000
+
+
+def beginning_of(sql: str) -> str:
+    """Enough of a statement to contain its verb and its target."""
+    head = sql[:_BEGINNING]
+    if "--" in head or "/*" in head:
+        return " ".join(lexeme.text for lexeme in significant(sql)[:_BEGINNING])
+    return sql.lstrip()[:_BEGINNING]
 
 
 def name_of_target(sql: str) -> tuple[str, ...] | None:

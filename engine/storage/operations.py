@@ -1,8 +1,17 @@
 """What is written to a shard's log: statements, each with all that it takes to give the same rows when it runs again.
 
-    version (1 byte, `VERSION`), number of operations (4 bytes), then each operation:
+    version (1 byte), number of operations (4 bytes), then each operation:
     SQL, parameters, settings, head: values as in `value_codec.py`
     rows: 0 for none; 1 for Arrow, 2 for a DuckDB file, then their length (8 bytes) and content
+
+Two operations are *directives* instead of SQL. With them, a prepared transaction logs its writes only once:
+
+    STORE PREPARED   in the record that commits: the transaction's earlier records on this shard are not executed, but
+                     inserted as rows of the table of prepared transactions (`of_commit`)
+    RUN PREPARED     executes the operations in these rows (`expanded`)
+
+Their parameters are the fields of `StoredParts`. Only a body with a directive has `VERSION_WITH_DIRECTIVES`, so earlier
+releases read all other bodies and reject these.
 
 Promises: `decode` gives what `encode` was given, as far as DuckDB can tell; `apply` runs an operation as it was run;
 what `joined` makes of several does what they do.
@@ -15,8 +24,9 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
+from typing import Any, NamedTuple, cast
 
-from ..errors import LogDamagedError
+from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
 from ..types import Parameters
 from . import duck
@@ -25,9 +35,12 @@ from .settings import Settings, in_force
 from .value_codec import read_value, write_value
 
 VERSION = 2
+VERSION_WITH_DIRECTIVES = 3
+STORE_PREPARED, RUN_PREPARED = "STORE PREPARED", "RUN PREPARED"
 MOST_JOINED = 256
 """How many inserts become one statement at most."""
 
+_VECTOR_ROWS = 2048
 _HEAD = struct.Struct("<BI")
 _ROWS = struct.Struct("<BQ")
 _NO_ROWS = b"\0"
@@ -51,9 +64,94 @@ class Operation:
     head: int = 0
 
 
+class MissingPartError(OperationalError):
+    """A row of a prepared transaction is gone. Not a LogDamagedError: a replica can copy another node's files."""
+
+    sqlstate = "XX001"
+
+
+class StoredParts(NamedTuple):
+    """The rows that hold a prepared transaction's operations on one shard.
+
+    table: its qualified name. parts: how many rows, numbered from 1. summary: the beginning of one statement for each
+    verb and target, for readers of the WAL that have no shard.
+    """
+
+    table: str
+    transaction: str
+    shard: int
+    parts: int
+    summary: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, directive: Operation) -> StoredParts:
+        """The rows that a directive refers to."""
+        return cls(*cast("Sequence[Any]", directive.parameters))
+
+    def directive(self, name: str) -> Operation:
+        """`STORE_PREPARED` or `RUN_PREPARED` for these rows."""
+        return Operation(name, list(self))
+
+    def inserts(self, bodies: Iterable[bytes]) -> Iterator[Operation]:
+        """The statements that store encoded operations as these rows."""
+        for part, body in enumerate(bodies, 1):
+            row = [self.transaction, part, self.shard, body]
+            yield Operation(f"INSERT INTO {self.table} VALUES (?, ?, ?, ?)", row)
+            yield padding(self.table, self.transaction)
+
+    def read(self, connection: duck.Connection) -> Iterator[tuple[int, bytes]]:
+        """The shard and encoded operations of each row, in order. Raises errors.Error."""
+        query = f"SELECT shard, body FROM {self.table} WHERE transaction = ? AND part = ?"
+        for part in range(1, self.parts + 1):
+            found = duck.rows(connection, query, [self.transaction, part])
+            if not found:
+                raise MissingPartError(
+                    f"part {part} of prepared transaction {self.transaction} is missing from {self.table}",
+                    hint="Restore the directory from a backup.",
+                )
+            yield found[0]
+
+
+def padding(table: str, transaction: str) -> Operation:
+    """Empty rows that put a prepared transaction's next part into another vector.
+
+    DuckDB reads a whole vector from a file to get one value. Adjacent parts of a large load would all be in memory at
+    once, and be read again for each part.
+    """
+    empty = f"SELECT ? FROM system.main.range({_VECTOR_ROWS})"
+    return Operation(f"INSERT INTO {table} (transaction) {empty}", [transaction])
+
+
+def of_commit(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
+    """What a committed transaction executes on one shard. Every replay must use this. Raises LogDamagedError.
+
+    earlier, last: the encoded operations of its records for that shard, in order; any may be empty.
+    """
+    final = decode(last) if last else []
+    bodies = filter(None, earlier)
+    if not any(one.sql == STORE_PREPARED for one in final):
+        for body in bodies:
+            yield from decode(body)
+    for operation in final:
+        if operation.sql == STORE_PREPARED:
+            yield from StoredParts.of(operation).inserts(bodies)
+        else:
+            yield operation
+
+
+def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Operation]:
+    """The statements that an operation stands for. All earlier ones must have been applied. Raises errors.Error."""
+    if operation.sql == RUN_PREPARED:
+        for _, body in StoredParts.of(operation).read(connection):
+            yield from joined(decode(body))
+    else:
+        yield operation
+
+
 def encode(operations: Sequence[Operation]) -> bytes:
     """The operations as bytes. Raises NotSupportedError for a parameter that DuckDB does not take either."""
-    parts = [_HEAD.pack(VERSION, len(operations))]
+    has_directive = any(one.sql in (STORE_PREPARED, RUN_PREPARED) for one in operations)
+    parts = [_HEAD.pack(VERSION_WITH_DIRECTIVES if has_directive else VERSION, len(operations))]
     for operation in operations:
         write_value(parts, operation.sql)
         write_value(parts, operation.parameters)
@@ -71,9 +169,10 @@ def decode(data: bytes) -> list[Operation]:
     """The operations that `encode` made the bytes of. Raises LogDamagedError, also for a later version's."""
     try:
         version, count = _HEAD.unpack_from(data)
-        if version != VERSION:
+        if version not in (VERSION, VERSION_WITH_DIRECTIVES):
             raise LogDamagedError(
-                f"the log contains operations of version {version}; this duckraft reads version {VERSION}",
+                f"the log contains operations of version {version}; this duckraft reads versions {VERSION} "
+                f"and {VERSION_WITH_DIRECTIVES}",
                 hint="Open the database with the version of duckraft that wrote it, or a later one.",
             )
         operations: list[Operation] = []
@@ -130,12 +229,13 @@ def apply(connection: duck.Connection, operation: Operation, deviating: Settings
 
     connection: its settings are those of `settings.settle`, but for those in `deviating`.
     """
-    with in_force(connection, operation.settings, deviating):
-        if operation.rows is None:
-            _run(connection, operation)
-        else:
-            with bound(connection, operation.rows):
-                _run(connection, operation)
+    for one in expanded(connection, operation):
+        with in_force(connection, one.settings, deviating):
+            if one.rows is None:
+                _run(connection, one)
+            else:
+                with bound(connection, one.rows):
+                    _run(connection, one)
 
 
 def _run(connection: duck.Connection, operation: Operation) -> None:

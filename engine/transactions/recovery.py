@@ -17,7 +17,7 @@ from contextlib import suppress
 from ..errors import CatalogFileError, Error, LogDamagedError, invariant
 from ..storage import duck, settings, shard
 from ..storage.log import Entry, EntryKind, ShardLog
-from ..storage.operations import Operation, apply, decode, joined
+from ..storage.operations import Operation, apply, joined, of_commit
 from ..testing import crashpoints
 from . import records
 from .expression_indexes import ExpressionIndex, indexes_refusing
@@ -203,28 +203,32 @@ class _Replay:
         self._connection.close()
 
     def _operations(self, effect: Apply, entry: Entry | None) -> Iterator[Operation]:
-        if entry is not None and effect.operations_from == entry.sequence:
-            yield from decode_all(entry)
+        if entry is None or entry.sequence != effect.operations_at:
+            entry = self._log.read(effect.operations_at)
+        return of_commit(self._earlier(effect), _operations_in(entry))
+
+    def _earlier(self, effect: Apply) -> Iterator[bytes]:
+        """The operations that a transaction logged before its COMMIT or PREPARE."""
+        if effect.operations_from == effect.operations_at:
             return
         for found in self._log.entries(effect.operations_from - 1):
-            if found.sequence > effect.operations_at:
+            if found.sequence >= effect.operations_at:
                 return
             if found.transaction == effect.transaction:
-                yield from decode_all(found)
+                yield _operations_in(found)
 
 
-def decode_all(entry: Entry) -> list[Operation]:
-    """The operations in an entry. Raises LogDamagedError."""
+def _operations_in(entry: Entry) -> bytes:
+    """The encoded operations in an entry. Raises LogDamagedError."""
     match entry.kind:
         case EntryKind.OPERATIONS:
-            body = entry.body
+            return entry.body
         case EntryKind.COMMIT:
-            body = records.decode_commit(entry.body).operations
+            return records.decode_commit(entry.body).operations
         case EntryKind.PREPARE:
-            body = records.decode_prepare(entry.body).operations
+            return records.decode_prepare(entry.body).operations
         case _:
-            return []
-    return decode(body) if body else []
+            return b""
 
 
 def _resolve(

@@ -30,7 +30,7 @@ from ...running.defining.shard_changes import settled_in_standby
 from ...running.defining.tables import replacement
 from ...shards.definitions import is_on, last_change
 from ...shards.followed import begin_following, followed, note_followed
-from ...storage.operations import Operation, apply, joined
+from ...storage.operations import Operation, apply, expanded, joined
 from ...testing import crashpoints
 from ...transactions.locks import Mode
 from ...transactions.transaction import Transaction
@@ -285,7 +285,10 @@ class Applier:
 
     def _repeat(self, writer: ShardWriter, operations: Iterable[Operation]) -> None:
         settings, size_bytes = self._connections.transactions.deviating(), 0
-        for operation in joined(operations):
+        # The standby logs no directives, which its own replicas may not understand yet.
+        for operation in (
+            one for logged in joined(operations) for one in expanded(writer.connection, logged)
+        ):
             self._check()
             apply(writer.connection, operation, settings)
             writer.record(replace(operation, head=0))  # It is joined enough.

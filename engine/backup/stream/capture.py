@@ -24,7 +24,7 @@ from ...sql.fingerprint import number_parameters
 from ...sql.parameters import parameters_in
 from ...sql.target import name_of_target
 from ...storage import duck, interruption, settings
-from ...storage.operations import MOST_JOINED, Operation, apply, joined
+from ...storage.operations import MOST_JOINED, RUN_PREPARED, Operation, apply, expanded, joined
 from ...storage.rows import CHUNK_BYTES
 from ...types import quote_identifier
 from . import reach
@@ -82,7 +82,7 @@ class Capture:
 
     def run(self, commits: Sequence[Commit], catching: Sequence[Caught]) -> None:
         """Run commits, and catch their rows under their places in the list."""
-        for shard, operations in _by_shard(commits):
+        for shard, operations in _by_shard(self.connection, commits):
             if shard != self._shard:
                 use_shard(self.connection, shard)
                 self._shard = shard
@@ -218,15 +218,21 @@ def _lists_rows(operation: Operation) -> bool:
     return bool(operation.head) and operation.sql[:11].upper() == "INSERT INTO"
 
 
-def _by_shard(commits: Sequence[Commit]) -> Iterator[tuple[int, list[_Numbered]]]:
+def _by_shard(
+    connection: duck.Connection, commits: Sequence[Commit]
+) -> Iterator[tuple[int, list[_Numbered]]]:
     """Their operations, as many of one shard together as memory allows. No shard reads another."""
     waiting: dict[int, list[_Numbered]] = {}
     size_bytes = 0
     for number, commit in enumerate(commits):
-        for shard, operation in commit.operations():
-            waiting.setdefault(shard, []).append((number, operation))
-            size_bytes += len(operation.sql) + (0 if operation.rows is None else len(operation.rows.data))
-            if size_bytes > CHUNK_BYTES:
+        for shard, logged in commit.operations():
+            if logged.sql == RUN_PREPARED:  # It reads rows that the waiting operations may insert.
                 yield from waiting.items()
                 waiting, size_bytes = {}, 0
+            for operation in expanded(connection, logged):
+                waiting.setdefault(shard, []).append((number, operation))
+                size_bytes += len(operation.sql) + (0 if operation.rows is None else len(operation.rows.data))
+                if size_bytes > CHUNK_BYTES:
+                    yield from waiting.items()
+                    waiting, size_bytes = {}, 0
     yield from waiting.items()

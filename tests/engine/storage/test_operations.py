@@ -16,7 +16,14 @@ import pytest
 
 from duckraft.engine.errors import LogDamagedError, NotSupportedError, ProgrammingError
 from duckraft.engine.storage import duck
-from duckraft.engine.storage.operations import VERSION, Operation, apply, decode, encode, joined
+from duckraft.engine.storage.operations import (
+    VERSION_WITH_DIRECTIVES,
+    Operation,
+    apply,
+    decode,
+    encode,
+    joined,
+)
 from duckraft.engine.storage.rows import CHUNK_BYTES, ROWS_NAME, rows_of
 from duckraft.engine.storage.settings import SETTLED, deviating, settle
 
@@ -143,8 +150,8 @@ def test_bytes_that_are_cut_off_are_damage(cut: int) -> None:
 
 def test_a_later_version_and_bytes_behind_the_end_are_damage() -> None:
     data = encode([Operation("SELECT 1")])
-    with pytest.raises(LogDamagedError, match=f"version {VERSION + 1}"):
-        decode(bytes([VERSION + 1]) + data[1:])
+    with pytest.raises(LogDamagedError, match=f"version {VERSION_WITH_DIRECTIVES + 1}"):
+        decode(bytes([VERSION_WITH_DIRECTIVES + 1]) + data[1:])
     with pytest.raises(LogDamagedError, match="follow"):
         decode(data + b"\0")
 
