@@ -69,6 +69,9 @@ class Replica:
     ) -> None:
         """Use `open`."""
         self.gateway = gateway
+        gateway.transactions.prepared.may_log_once = lambda: (
+            False
+        )  # Until the node knows its peers' versions.
         self.journal = journal
         self.ready = threading.Event()
         """Set when the replica has caught up with what its files have, and can be read."""

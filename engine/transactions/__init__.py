@@ -10,7 +10,8 @@
   a reader takes snapshots of several shards. That takes 0.3 ms for 4 shards, if there was a commit since the previous
   snapshots. `snapshots.py` tracks later changes for `REPEATABLE READ`.
 - A prepared transaction (`prepared.py`) stores its operations and locks as rows of a shard. One commit inserts them,
-  and another deletes them and applies the operations, so logs, checkpoints and replicas need no special handling.
+  and another deletes them and applies the operations, so it pins no WAL. For a large transaction, both commits only
+  refer to the operations already logged. Its DuckDB transactions stay open in between (`staged_writes.py`).
 - `store.py` is one shard as its transactions see it. A committing session also commits all waiting ones
   (`group_commit.py`).
 - `memtable.py` holds what is committed in the WAL but not yet in DuckDB: simple rows, of which DuckDB commits a

@@ -1,17 +1,23 @@
 """Transactions that were prepared by name, between PREPARE TRANSACTION and the statement that ends them.
 
-They are rows of a shard: of the lowest that the transaction has changed, or of the reference shard if it has changed
-none.
+They are stored as rows. The *head* is on the lowest shard that the transaction has written, its *home*, or on the
+reference shard if it has written none.
 
     duckraft.prepared    transaction VARCHAR    its id
-                         part INTEGER           0 for what it is and locks (`_encode`); from 1 what it does, in order;
-                                                NULL in rows that only keep large parts apart (`_keep_apart`)
-                         shard INTEGER          where that is done
+                         part INTEGER           0 for the head (`_encode`); from 1 its operations, in order;
+                                                NULL for padding
+                         shard INTEGER          where the operations run
                          body BLOB              operations, as in `storage/operations.py`
 
-These rows come with one commit and go with another, which also does what they say. So logs, checkpoints, copies and
-replicas need know nothing of them, and a transaction cannot be ended twice, or by half. Its locks keep what its
-operations find as it was when they ran first.
+One commit inserts these rows, and another deletes them and applies the operations. A prepared transaction therefore
+pins no WAL, is part of every checkpoint and copy, and cannot end twice or partly. Its locks ensure that its operations
+find the same rows as when they first ran. The two commits log the operations in one of two ways:
+
+- By reference (head version 2), for large transactions. Each shard stores its own operations, which are already in the
+  WAL, and both commits log only a directive (`storage/operations.py`).
+- By value (head version 1). The home stores all operations, and both commits log them. This saves a small transaction
+  a multi-shard commit, and is all that nodes of earlier releases can replay.
+
 Promises: a prepared transaction has its locks for as long as it is there, whoever keeps them. Safe for threads.
 Leaves to others: the two commits (`gateway/connections/preparing.py`), who may end one (`running/transactions.py`).
 """
@@ -20,7 +26,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -29,8 +35,9 @@ from ..catalog.model import REFERENCE_SHARD
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..lazy import dataclass
 from ..sql.isolation import Isolation
+from ..sql.target import beginning_of, name_of_target
 from ..storage import duck, shard
-from ..storage.operations import Operation
+from ..storage.operations import STORE_PREPARED, MissingPartError, Operation, StoredParts, decode, padding
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
 from .key_locks import referred
@@ -45,8 +52,8 @@ if TYPE_CHECKING:
 NAME_BYTES_MAX = 199
 ON_MOST_NODES = "semi sync (1)"
 """The mode of replication of both commits: whoever coordinates several databases relies on them."""
-_VERSION = 1
-_VECTOR_ROWS = 2048
+_BY_VALUE, _BY_REFERENCE = 1, 2
+"""The versions of a head."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +69,8 @@ class Head:
     """What a prepared transaction is. at: when it was prepared, in seconds since 1970. modes: as `Transaction.modes`.
 
     shards: those that it changes. locks: what it holds. parts: how many rows say what it does. known: their shards and
-    bodies, if they are little and were written here.
+    bodies, if they are little and were written here. references: instead of both, its rows on each shard, if it was
+    logged by reference.
     """
 
     name: str
@@ -76,11 +84,17 @@ class Head:
     locks: tuple[tuple[Resource, Mode], ...]
     parts: int = 0
     known: tuple[tuple[int, bytes], ...] = ()
+    references: tuple[StoredParts, ...] = ()
 
     @property
     def home(self) -> int:
-        """The shard that has its rows."""
+        """The shard that has its head."""
         return min(self.shards, default=REFERENCE_SHARD)
+
+    @property
+    def stored_on(self) -> tuple[int, ...]:
+        """The shards that have its rows."""
+        return self.shards if self.references else (self.home,)
 
     @property
     def changes(self) -> list[tuple[Hashable, Hashable | None]]:
@@ -123,6 +137,8 @@ class PreparedTransactions:
         self._tables: set[int] = set()
         """The shards that are known to have the table."""
         self._making = threading.Lock()
+        self.may_log_once: Callable[[], bool] = lambda: True
+        """Whether every node can replay transactions that are logged by reference."""
 
     # Preparing
 
@@ -165,14 +181,14 @@ class PreparedTransactions:
         )
 
     @contextmanager
-    def table_on(self, number: int) -> Iterator[bool]:
-        """While a transaction writes into the table of a shard; whether it has to make it first."""
-        if number in self._tables:
-            yield False
+    def tables_on(self, numbers: Collection[int]) -> Iterator[Collection[int]]:
+        """While a transaction writes to the tables of these shards; those on which it must first create one."""
+        if self._tables.issuperset(numbers):
+            yield ()
             return
         with self._making:  # Of several transactions DuckDB lets one make it.
-            yield number not in self._tables
-            self._tables.add(number)
+            yield set(numbers) - self._tables
+            self._tables.update(numbers)
 
     def keep(self, prepared: Prepared, head: Head) -> None:
         """It is prepared."""
@@ -310,16 +326,49 @@ def stored(instance: duck.Connection) -> Sequence[Head]:
     return _stored(instance)[1]
 
 
-def write(head: Head, writers: Sequence[ShardWriter], home: ShardWriter, *, makes_table: bool) -> Head:
-    """Write the rows of a transaction; its head, which knows now how many they are. Raises errors.Error.
+def create_table(target: ShardWriter) -> None:
+    """Create the table of prepared transactions on a shard. Raises errors.Error."""
+    target.execute(
+        f"CREATE TABLE IF NOT EXISTS {_table(target.number)}"
+        " (transaction VARCHAR, part INTEGER, shard INTEGER, body BLOB)"
+    )
 
-    writers: its own, whose operations are kept. home: writes on its home. makes_table: whether that has no table yet.
+
+def write_by_reference(
+    head: Head, writers: Sequence[ShardWriter], targets: Mapping[int, ShardWriter]
+) -> Head:
+    """Write the rows of a transaction without logging its operations again; its new head. Raises errors.Error.
+
+    writers: its own. targets: write the rows, by shard, and commit under the same name in the WAL as `writers`.
     """
-    if makes_table:
-        home.execute(
-            f"CREATE TABLE IF NOT EXISTS {_table(head.home)}"
-            " (transaction VARCHAR, part INTEGER, shard INTEGER, body BLOB)"
-        )
+    references = []
+    for writer in writers:
+        target = targets[writer.number]
+        parts = StoredParts(_table(writer.number), head.transaction, writer.number, writer.log_all())
+        summary: dict[Hashable, str] = {}
+        for insert in parts.inserts(_summarized(writer.bodies(), summary)):
+            duck.execute(target.connection, insert.sql, insert.parameters)
+        target.record(parts.directive(STORE_PREPARED))
+        references.append(parts._replace(summary=tuple(summary.values())))
+    head = replace(head, references=tuple(references))
+    _insert([(head.transaction, 0, head.home, _encode(head))], targets[head.home])
+    return head
+
+
+def _summarized(bodies: Iterator[bytes], summary: dict[Hashable, str]) -> Iterator[bytes]:
+    """Pass encoded operations through, and note one statement for each verb and target."""
+    for body in bodies:
+        for sql in map(beginning_of, dict.fromkeys(one.sql[: one.head or None] for one in decode(body))):
+            verb = sql[:4].upper()
+            summary.setdefault(sql if verb == "WITH" else (verb, name_of_target(sql)), sql)
+        yield body
+
+
+def write_by_value(head: Head, writers: Sequence[ShardWriter], home: ShardWriter) -> Head:
+    """Write and log the rows of a transaction; its new head. Raises errors.Error.
+
+    writers: its own. home: writes on its home.
+    """
     parts = 0
     rows: list[tuple[str, int, int, bytes]] = []
     for writer in writers:
@@ -328,7 +377,8 @@ def write(head: Head, writers: Sequence[ShardWriter], home: ShardWriter, *, make
             rows.append((head.transaction, parts, writer.number, body))
             if sum(len(row[-1]) for row in rows) >= LARGE_BYTES:
                 _insert(rows, home)
-                _keep_apart(head, home)
+                empty = padding(_table(head.home), head.transaction)
+                home.execute(empty.sql, empty.parameters)
                 home.log_pending()
                 rows = []
     known = tuple((number, body) for _, _, number, body in rows) if len(rows) == parts else ()
@@ -342,34 +392,29 @@ def _insert(rows: Sequence[tuple[str, int, int, bytes]], home: ShardWriter) -> N
     _run(home, f"INSERT INTO {_table(home.number)} VALUES {values}", [value for row in rows for value in row])
 
 
-def _keep_apart(head: Head, home: ShardWriter) -> None:
-    """Let the next rows be in another vector than those before.
+def operations(
+    head: Head, writers: Mapping[int, ShardWriter], shards: Collection[int]
+) -> Iterator[tuple[int, bytes]]:
+    """What a transaction does on some shards, as (shard, encoded operations), in order. Raises errors.Error."""
+    try:
+        if head.references:
+            for parts in head.references:
+                if parts.shard in shards:
+                    yield from parts.read(writers[parts.shard].connection)
+        else:
+            parts = StoredParts(_table(head.home), head.transaction, head.home, head.parts)
+            found = head.known or parts.read(writers[head.home].connection)
+            yield from (one for one in found if one[0] in shards)
+    except MissingPartError as error:
+        raise _is_changing(head.name) from error
 
-    From a file DuckDB reads all values of a vector for the sake of one. Side by side, the parts of a large load would
-    all be in memory at once, and be read anew for each of them.
-    """
-    empty = f"SELECT ? FROM system.main.range({_VECTOR_ROWS})"
-    _run(home, f"INSERT INTO {_table(home.number)} (transaction) {empty}", [head.transaction])
 
-
-def operations(head: Head, home: ShardWriter) -> Iterator[tuple[int, bytes]]:
-    """What a transaction does, as (shard, encoded operations), in order. home: writes on its home."""
-    if head.known:
-        yield from head.known
-        return
-    query = f"SELECT shard, body FROM {_table(head.home)} WHERE transaction = ? AND part = ?"
-    for part in range(1, head.parts + 1):
-        found = duck.rows(home.connection, query, [head.transaction, part])
-        if not found:
+def erase(head: Head, writers: Mapping[int, ShardWriter]) -> None:
+    """Delete the rows of a transaction. Raises errors.Error."""
+    for number in head.stored_on:
+        _run(writers[number], f"DELETE FROM {_table(number)} WHERE transaction = ?", [head.transaction])
+        if duck.guarded(writers[number].connection.fetchone) == (0,):
             raise _is_changing(head.name)
-        yield found[0]
-
-
-def erase(head: Head, home: ShardWriter) -> None:
-    """Take the rows of a transaction away. home: writes on its home. Raises errors.Error."""
-    _run(home, f"DELETE FROM {_table(head.home)} WHERE transaction = ?", [head.transaction])
-    if duck.guarded(home.connection.fetchone) == (0,):
-        raise _is_changing(head.name)
 
 
 def _is_changing(name: str) -> OperationalError:
@@ -417,9 +462,10 @@ def _encode(head: Head) -> bytes:
     write_value(
         parts,
         (
-            _VERSION,
+            _BY_REFERENCE if head.references else _BY_VALUE,
             (head.name, head.transaction, owner, head.at, head.isolation.value, head.read_only),
             (head.modes, head.shards, locks, head.parts),
+            *map(tuple, head.references),
         ),
     )
     return b"".join(parts)
@@ -428,14 +474,15 @@ def _encode(head: Head) -> bytes:
 def _decode(body: bytes) -> Head:
     """What `_encode` wrote. Raises LogDamagedError."""
     (version, *fields), _ = read_value(body, 0)
-    if version != _VERSION:
+    if version not in (_BY_VALUE, _BY_REFERENCE):
         raise LogDamagedError(
             f"prepared transaction has format version {version}, but this version of duckraft supports "
-            f"version {_VERSION}",
+            f"versions up to {_BY_REFERENCE}",
             hint="Open the database with the version of duckraft that prepared it, or a later one.",
         )
-    (name, transaction, owner, at, isolation, read_only), (modes, shards, locks, parts) = fields
+    (name, transaction, owner, at, isolation, read_only), (modes, shards, locks, parts), *rest = fields
     held = tuple((resource, Mode(mode)) for resource, mode in locks)
-    return Head(
+    head = Head(
         name, transaction, Owner(*owner), at, Isolation(isolation), read_only, modes, shards, held, parts
     )
+    return replace(head, references=tuple(StoredParts(*one) for one in rest))

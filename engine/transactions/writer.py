@@ -72,8 +72,8 @@ class ShardWriter:
 
     @property
     def is_large(self) -> bool:
-        """Whether it has logged operations before its commit, or would have but for a savepoint."""
-        return bool(self._logged) or self._has_many_rows()
+        """Whether its operations are worth WAL records of their own, or already have some."""
+        return bool(self._logged) or self._has_many_rows() or len(self.inline()) >= LARGE_BYTES
 
     def _has_many_rows(self) -> bool:
         return sum(len(one.rows.data) for one in self._pending if one.rows is not None) >= LARGE_BYTES
@@ -112,6 +112,12 @@ class ShardWriter:
             self._logged.append(self.store.append(EntryKind.OPERATIONS, self.transaction, body))
             self._logged_count += len(self._pending)
             self._pending = []
+
+    def log_all(self) -> int:
+        """Put all remaining operations into the WAL; how many records it has then. Raises errors.Error."""
+        if self._pending:
+            self.log_pending()
+        return len(self._logged)
 
     def inline(self) -> bytes:
         """The operations that are not in the log yet, for the entry that ends the transaction or prepares it."""

@@ -17,6 +17,7 @@ from duckraft.engine.coordination.membership import Member, MemberState
 from duckraft.engine.replication.replica import Replica
 from duckraft.engine.sql.durations import milliseconds
 from duckraft.engine.storage import duck
+from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES
 from duckraft.engine.version import __version__
 
 from .cluster_state import ClusterState
@@ -83,6 +84,9 @@ class Duties:
             self.detector.is_there(number) and not self.detector.is_full(number)
         )
         self._replica.journal.may_load = lambda: self._replicas_keep_up
+        self._replica.gateway.transactions.prepared.may_log_once = lambda: self.reports.all_replay(
+            self._replica.journal.driver.status().membership.members, VERSION_WITH_DIRECTIVES
+        )
         self.state.start(self._take_settings)
         self._repeating = [
             Repeating("reports", self._look_round, INTERVAL_S),
@@ -152,6 +156,7 @@ class Duties:
             duckdb=duck.VERSION,
             marks=self._high_water.own(),
             has_leader=status.leader is not None,
+            operations_version=VERSION_WITH_DIRECTIVES,
         )
 
     def _look_after_store(self) -> None:

@@ -10,10 +10,11 @@ import json
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field, fields
 
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.storage import operations
 
 from .high_water import Mark, Marks, marks_of
 from .links.links import Links
@@ -41,6 +42,7 @@ class Report:
     running: how many statements run there. is_full: whether it takes nothing for want of room on its disk. started_at:
     when it has opened its database, in seconds since 1970. duckdb: the version of its DuckDB. marks: how far its logs
     have come (`high_water.py`). has_leader: whether it hears a leader of the log, or is it; older versions do not say.
+    operations_version: the newest version of WAL operations that it can replay.
     """
 
     name: str
@@ -59,6 +61,7 @@ class Report:
     duckdb: str = ""
     marks: Marks = field(default_factory=dict[str, Mark])
     has_leader: bool = True
+    operations_version: int = operations.VERSION
 
 
 _FIELDS = tuple(one.name for one in fields(Report))
@@ -106,6 +109,13 @@ class Reports:
     def heard(self) -> Mapping[int, Heard]:
         """The last report of each node, by number; this one's own among them."""
         return dict(self._heard)
+
+    def all_replay(self, numbers: Iterable[int], version: int) -> bool:
+        """Whether each of these nodes has reported that it can replay this version of WAL operations."""
+        heard = self.heard()
+        return all(
+            number in heard and heard[number].report.operations_version >= version for number in numbers
+        )
 
     def lag_s(self, applied: int) -> float | None:
         """For how long the primary has had what a replica lacks that shows the log up to here; None if unknown."""

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from ...errors import Error, SerializationError
 from ...storage import interruption
-from ...storage.operations import apply, decode
+from ...storage.operations import RUN_PREPARED, apply, decode, joined
 from ...transactions import prepared as stored
 from ...transactions.prepared import Head, Owner, Prepared
 from ...transactions.transaction import State, Transaction
@@ -76,17 +76,25 @@ class Preparing:
         keeping: Transaction | None = None
         try:
             head = registry.detach(prepared, owner)
-            with (
-                registry.table_on(head.home) as makes_table,
-                own.changing("PREPARE TRANSACTION") as keeping,
-                own.atomic([head.home]) as homes,
-            ):
-                if prepared.is_lost:
-                    raise SerializationError("transaction aborted: another node has become the primary")
+            changed = [writer for writer in writers if writer.changed]
+            is_large = any(writer.store.log is not None and writer.is_large for writer in changed)
+            by_reference = is_large and registry.may_log_once()
+            numbers = head.shards if by_reference else (head.home,)
+            with registry.tables_on(numbers) as lacking, own.changing("PREPARE TRANSACTION") as keeping:
                 keeping.is_counted = False
                 keeping.modes = {*head.modes, stored.ON_MOST_NODES}
-                changed = [writer for writer in writers if writer.changed]
-                head = stored.write(head, changed, homes[head.home], makes_table=makes_table)
+                if by_reference:
+                    keeping.log_id = transaction.log_id  # Its commit includes the records logged so far.
+                with own.atomic(numbers) as targets:
+                    # After the writers exist: from then on, a failover aborts `keeping` itself.
+                    if prepared.is_lost:
+                        raise SerializationError("transaction aborted: another node has become the primary")
+                    for number in lacking:
+                        stored.create_table(targets[number])
+                    if by_reference:
+                        head = stored.write_by_reference(head, changed, targets)
+                    else:
+                        head = stored.write_by_value(head, changed, targets[head.home])
         except BaseException as error:
             own.shared.staged.discard(transaction.id)
             if own.shared.cluster_log is None and not _is_undone(error, keeping):
@@ -130,23 +138,30 @@ class Preparing:
             ending.is_decided = True
             if commits:
                 ending.locked = head.changes
-            with own.atomic(sorted({head.home, *(head.shards if commits else ())})) as writers:
+            with own.atomic(sorted({*head.stored_on, *(head.shards if commits else ())})) as writers:
                 if commits:
-                    self._repeat(head, writers)
-                stored.erase(head, writers[head.home])
+                    self._apply(head, writers)
+                stored.erase(head, writers)
             registry.check(prepared)
 
-    def _repeat(self, head: Head, writers: Mapping[int, ShardWriter]) -> None:
-        """Do what a transaction has done, on rows that its locks have kept as it found them."""
+    def _apply(self, head: Head, writers: Mapping[int, ShardWriter]) -> None:
+        """Make the prepared writes part of the ending transaction. What is logged does not depend on what is staged."""
+        shared = self._transactions.shared
         for number in head.shards:
-            writers[number].staged = self._transactions.shared.staged.take(head.transaction, number)
+            writers[number].staged = shared.staged.take(head.transaction, number)
+        unstaged = [number for number in head.shards if writers[number].staged is None]
+        by_reference = bool(head.references) and shared.prepared.may_log_once()
+        if by_reference:
+            for parts in head.references:
+                writers[parts.shard].record(parts.directive(RUN_PREPARED))
         settings = self._transactions.deviating()
-        for number, body in stored.operations(head, writers[head.home]):
-            for operation in decode(body):
+        for number, body in stored.operations(head, writers, unstaged if by_reference else head.shards):
+            for operation in joined(decode(body)) if head.references else decode(body):
                 interruption.check()
-                if writers[number].staged is None:
+                if number in unstaged:
                     apply(writers[number].connection, operation, settings)
-                writers[number].record(operation)
+                if not by_reference:
+                    writers[number].record(operation)
 
 
 def _is_undone(error: BaseException, keeping: Transaction | None) -> bool:
