@@ -5,6 +5,8 @@ node.tar.xz        the only node of a cluster, ended as by a crash
 groups.tar.xz      of commit ee4b7c0d: a table over two groups, whose catalog has format 8
 keys.tar.xz        of commit 5afba04b: format 9, with foreign keys that DuckDB keeps and such of reference tables
 triggers.tar.xz    of commit ae007986: format 10, with a trigger, a key over shards, and entries without times
+prepared.tar.xz    of commit 89c60f1c, crashed: a checkpointed prepared load in `home`, and a commit over two groups
+                   that `east` has decided and that is still prepared in the WAL of `west`
 """
 
 from __future__ import annotations
@@ -26,6 +28,8 @@ from duckraft.engine.catalog.store import (
     FORMAT_WITH_TASKS,
 )
 from duckraft.engine.database import Database
+from duckraft.engine.running.grouped.connections.sessions import sessions_of
+from duckraft.engine.running.grouped.transactions.committing import settle_group
 from duckraft.engine.session import Session
 from tests.cluster.processes import Cluster
 from tests.engine.gateway.support import error_of, rows
@@ -141,3 +145,21 @@ def test_a_database_of_format_10_gets_an_archive_and_comes_back_from_it(tmp_path
     with Database.open(tmp_path / "restored") as database, database.session() as session:
         assert rows(session, "SELECT count(*), (SELECT count(*) FROM seen) FROM t") == [(5, 3)]
         assert error_of(session, "INSERT INTO t VALUES (6, 'a')").sqlstate == "23505"
+
+
+def test_prepared_transactions_of_head_version_1_keep_their_locks_and_commit(tmp_path: Path) -> None:
+    unpack("prepared", tmp_path)
+    with (
+        Database.open(tmp_path / "east") as east,
+        Database.open(tmp_path / "west") as west,
+        Database.open(tmp_path / "home") as home,
+    ):
+        home.gateway.groups = InProcess({"east": east, "west": west})
+        session = home.session()
+        assert settle_group(sessions_of(session.context), "west", older_than_s=0) == 1
+        assert rows(session, "SELECT count(*), sum(v) FROM t") == [(200, 300)]
+        assert rows(session, "FROM local") == []
+        session.execute("SET lock_timeout = '1ms'")
+        assert error_of(session, "DELETE FROM local").sqlstate == "55P03"
+        session.execute("COMMIT PREPARED 'load'")
+        assert rows(session, "SELECT s, count(*) FROM local GROUP BY s") == [("xy", 1000)]
