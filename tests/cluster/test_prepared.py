@@ -29,6 +29,10 @@ def test_a_prepared_transaction_outlives_the_primary_and_is_committed_on_another
                 "CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER) SHARD BY HASH (id)"
             )
             session.execute("INSERT INTO accounts VALUES (1, 100), (2, 100), (3, 100)")
+            session.execute("CREATE TABLE notes (id BIGINT, note VARCHAR) SHARD BY HASH (id)")
+            session.execute("BEGIN")
+            session.execute("INSERT INTO notes SELECT range, md5(range::VARCHAR) FROM range(50_000)")
+            session.execute("PREPARE TRANSACTION 'load'")
             session.execute("BEGIN")
             session.execute("UPDATE accounts SET balance = balance - 30 WHERE id = 1")
             session.execute("UPDATE accounts SET balance = balance + 30 WHERE id = 2")
@@ -43,3 +47,6 @@ def test_a_prepared_transaction_outlives_the_primary_and_is_committed_on_another
             assert session.execute(BALANCES).fetchall() == [(70,), (130,), (0,)]
             with pytest.raises(ProgrammingError, match="does not exist"):
                 session.execute("COMMIT PREPARED 'transfer'")
+            session.execute("COMMIT PREPARED 'load'")
+            for one in (session, waiting):
+                assert one.execute("SELECT count(*) FROM notes").fetchall() == [(50_000,)]

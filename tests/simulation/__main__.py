@@ -13,6 +13,7 @@ from . import (
     archive,
     groups,
     memtable,
+    prepared,
     raft,
     raft_bugs,
     resharding,
@@ -77,6 +78,12 @@ _add(
     "Commits that DuckDB gets later than the log, with readers, flushes that fail, and crashes.",
     memtable.Simulation,
     memtable.Bug,
+)
+_add(
+    "prepared",
+    "Prepared transactions in the real engine, with crashes, checkpoints and both ways of logging them.",
+    prepared.Simulation,
+    prepared.Bug,
 )
 _add(
     "groups",

@@ -72,3 +72,14 @@ def test_loads_wait_for_a_replica_that_falls_behind_and_not_for_one_that_hangs(
     for later_s, waits in ((1, False), (5, True), (20, False)):
         monkeypatch.setattr(time, "monotonic", lambda later_s=later_s: now_s + later_s)
         assert [reports.falls_behind(number) for number in (2, 3, 4)] == [False, waits, False]
+
+
+def test_a_silent_or_older_node_is_not_known_to_replay_newer_operations() -> None:
+    receive: list[Callable[[int, bytes], None]] = []
+    links: Any = SimpleNamespace(on_message=lambda _, handler: receive.append(handler))
+    reports = Reports(links, lambda: pytest.fail("nobody has asked"))
+    told = {**asdict(heard(is_primary=False, term=4).report), "clock": 0.0, "operations_version": 3}
+    receive[0](1, json.dumps(told).encode())
+    del told["operations_version"]
+    receive[0](2, json.dumps(told).encode())
+    assert [reports.all_replay(numbers, 3) for numbers in ([1], [1, 2], [1, 3])] == [True, False, False]

@@ -1,0 +1,221 @@
+"""A large prepared transaction is executed and logged once, and every reader of the WAL reproduces it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from duckraft.engine.backup.restoring import Target
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
+from duckraft.engine.gateway.connections import preparing
+from duckraft.engine.storage import operations
+from duckraft.engine.storage.log import EntryKind
+from duckraft.engine.transactions import prepared, store, writer
+from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
+from tests.engine.backup.standby.pair import Pair, run
+from tests.engine.backup.stream import following
+from tests.engine.replication.in_process import Members, others, wait_for
+
+pytestmark = pytest.mark.slow
+
+ROWS = 4000
+TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, v INTEGER, s VARCHAR) SHARD BY HASH (id)"
+LOAD = (
+    "BEGIN",
+    f"INSERT INTO t SELECT range, 1, md5(range::VARCHAR) FROM range({ROWS})",
+    "UPDATE t SET v = v + 1",
+)
+PREPARE, COMMIT = "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'"
+TOTALS = "SELECT count(*), sum(v) FROM t"
+EMPTY, LOADED = [(0, None)], [(ROWS, 2 * ROWS)]
+
+
+@pytest.fixture(autouse=True)
+def _low_threshold(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(writer, "LARGE_BYTES", 4096)
+
+
+@pytest.fixture
+def database(tmp_path: Path) -> Iterator[Database]:
+    with Database.open(tmp_path / "data", shards=2, threads=1) as database:
+        run(database, TABLE)
+        yield database
+
+
+@pytest.fixture
+def members(tmp_path: Path) -> Iterator[Members]:
+    with Members(tmp_path) as members:
+        for member in members.running.values():
+            member.database.gateway.transactions.prepared.may_log_once = lambda: True
+        members.primary().run(TABLE)
+        yield members
+
+
+def wal_bytes(database: Database) -> int:
+    return sum(one.log.size_bytes for one in database.gateway.transactions.stores.values())
+
+
+def is_by_reference(database: Database) -> bool:
+    (head,) = prepared.stored(database.gateway.instance)
+    return bool(head.references)
+
+
+def check_all_have(members: Members, expected: list[Any]) -> None:
+    for member in members.running.values():
+        wait_for(member.replica.ready.is_set)
+        member.caught_up()
+        assert (member.run(TOTALS), member.failures) == (expected, [])
+
+
+@pytest.mark.quick
+def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(preparing, "apply", lambda *_: pytest.fail("executed again"))
+    with database.session() as session:
+        for sql in LOAD:
+            session.execute(sql)
+        loaded = wal_bytes(database)
+        session.execute(PREPARE)
+    assert run(database, TOTALS) == EMPTY
+    assert run(database, COMMIT, TOTALS) == LOADED
+    assert loaded < wal_bytes(database) < 1.03 * loaded
+
+
+def test_a_due_checkpoint_runs_after_the_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(store, "CHECKPOINT_BYTES", 20_000)
+    monkeypatch.setattr(preparing, "apply", lambda *_: pytest.fail("executed again"))
+    with Database.open(tmp_path / "data", shards=2, threads=1) as database:
+        assert run(database, TABLE, *LOAD, PREPARE, COMMIT, TOTALS) == LOADED
+        assert wal_bytes(database) < 20_000
+
+
+@pytest.mark.parametrize("kind", [EntryKind.PREPARE, EntryKind.COMMIT])
+def test_both_phases_can_be_retried_after_a_full_disk(
+    database: Database, monkeypatch: pytest.MonkeyPatch, kind: EntryKind
+) -> None:
+    append = store.ShardStore.append
+
+    def refusing(shard: store.ShardStore, wanted: EntryKind, *rest: Any) -> int:
+        if wanted is kind:
+            raise OperationalError("no space is left", sqlstate="53100")
+        return append(shard, wanted, *rest)
+
+    for statements in ((*LOAD, PREPARE), (COMMIT,)):
+        with monkeypatch.context() as full:
+            full.setattr(store.ShardStore, "append", refusing)
+            with pytest.raises(OperationalError, match="no space"):
+                run(database, *statements)
+        assert run(database, TOTALS) == EMPTY
+        run(database, *statements)
+    assert run(database, TOTALS) == LOADED
+
+
+def test_ddl_ends_with_the_load_that_follows_it(database: Database) -> None:
+    work = ("BEGIN", "DROP TABLE t", TABLE.replace(" s ", " renamed "), *LOAD[1:], PREPARE)
+    assert run(database, *work, "ROLLBACK PREPARED 'p'", "SELECT count(s) FROM t") == [(0,)]
+    assert run(database, *work, COMMIT, "SELECT count(renamed) FROM t") == [(ROWS,)]
+
+
+def test_a_watch_sees_the_writes_at_the_commit(database: Database) -> None:
+    run(database, *LOAD, PREPARE)
+    watch = database.gateway.transactions.watches.begin({("main", "t"): 0})
+    run(database, COMMIT)
+    assert watch.take() == {0: None}
+
+
+def test_it_survives_a_failover_a_crash_and_a_file_copy(members: Members) -> None:
+    primary = members.primary()
+    run(primary.database, *LOAD, PREPARE)
+    assert is_by_reference(primary.database)
+    members.cut.add(primary.number)
+    successor = members.primary()
+    members.cut.clear()
+    with pytest.raises(LockTimeoutError):
+        run(successor.database, "SET lock_timeout = '1ms'", "DELETE FROM t")
+    members.crash(next(one.number for one in others(members, primary) if one is not successor))
+    members.join(4)
+    check_all_have(members, EMPTY)
+    members.primary().run(COMMIT)
+    check_all_have(members, LOADED)
+
+
+def test_a_primary_that_crashes_replays_what_it_had_staged(members: Members) -> None:
+    primary = members.primary()
+    run(primary.database, *LOAD, PREPARE, COMMIT)
+    members.crash(primary.number)
+    members.primary()
+    check_all_have(members, LOADED)
+
+
+def test_preparing_fails_if_the_primary_was_deposed_and_elected_again_meanwhile(
+    members: Members, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A new term drops the records of open transactions, so nothing may refer to them any more."""
+    primary, write = members.primary(), prepared.write_by_reference
+
+    def and_then_two_elections(*arguments: Any) -> prepared.Head:
+        head = write(*arguments)
+        for member in (others(members, primary)[0], primary):
+            members.primary().replica.journal.driver.transfer_leadership(member.number)
+            wait_for(lambda member=member: member.replica.is_primary)
+        return head
+
+    with monkeypatch.context() as patched:
+        patched.setattr(prepared, "write_by_reference", and_then_two_elections)
+        with pytest.raises(Error, match="another node has become the primary"):
+            run(primary.database, *LOAD, PREPARE)
+    run(members.primary().database, *LOAD, PREPARE, COMMIT)
+    check_all_have(members, LOADED)
+
+
+def test_a_node_that_does_not_know_its_peers_logs_no_directive(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(operations.StoredParts, "directive", lambda *_: pytest.fail("logged a directive"))
+    with Members(tmp_path, 2) as members:
+        run(members.primary().database, TABLE, *LOAD, PREPARE, COMMIT)
+        check_all_have(members, LOADED)
+
+
+@pytest.mark.parametrize("between", ["SELECT 1", "BACKUP"])
+def test_a_restore_has_it_prepared_or_committed(tmp_path: Path, between: str) -> None:
+    with open_archived(tmp_path, TABLE) as database:
+        run(database, *LOAD, PREPARE, between)
+        assert is_by_reference(database)
+        prepared_us = archiver_of(database).flush().until_us
+        assert run(database, "SHOW COMMITS OF t") == []
+        assert [row[3] for row in run(database, COMMIT, "SHOW COMMITS OF t")] == ["INSERT t, UPDATE t"]
+    with restored(tmp_path, Target(prepared_us)) as session:
+        assert rows(session, TOTALS) == EMPTY
+        session.execute(COMMIT)
+        assert rows(session, TOTALS) == LOADED
+    with restored(tmp_path) as session:
+        assert rows(session, TOTALS) == LOADED
+
+
+def test_a_standby_follows_it_and_can_commit_it_after_promotion(tmp_path: Path) -> None:
+    with closing(Pair(tmp_path)) as pair:
+        pair.follow(TABLE)
+        pair.change(*LOAD, PREPARE, COMMIT)
+        assert run(pair.standby, TOTALS) == LOADED
+        pair.change("DELETE FROM t", *LOAD, PREPARE)
+        assert is_by_reference(pair.standby)
+        assert run(pair.standby, "PROMOTE", TOTALS) == EMPTY
+        assert run(pair.standby, COMMIT, TOTALS) == LOADED
+
+
+def test_a_change_stream_shows_it_at_the_commit(tmp_path: Path) -> None:
+    with following.archived(tmp_path, TABLE) as connection:
+        before = following.now(connection)
+        following.run(connection, *LOAD, PREPARE, "ROLLBACK PREPARED 'p'", *LOAD, PREPARE)
+        between = following.now(connection)
+        following.run(connection, COMMIT)
+        for position in (before, between):
+            (changes,) = following.told(connection, position, "t")
+            assert sorted((kind, *row[:2]) for kind, row in changes) == [
+                ("insert", k, 2) for k in range(ROWS)
+            ]
