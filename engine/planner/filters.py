@@ -19,19 +19,20 @@ _PLAIN = (
     *(exp.EQ, exp.NEQ, exp.GT, exp.GTE, exp.LT, exp.LTE, exp.Between, exp.In, exp.Is, exp.Like),
     *(exp.And, exp.Or, exp.Not, exp.Paren),
 )
-_COMPUTED = (*_PLAIN, exp.Func, exp.Binary, exp.Neg)
+_COMPUTED = (*_PLAIN, exp.Func, exp.Binary, exp.Neg, exp.Bracket, exp.Slice)
 _CONSTANT = (
     *(exp.Literal, exp.Null, exp.Boolean, exp.Cast, exp.DataType, exp.DataTypeParam, exp.Interval, exp.Var),
-    *(exp.Neg, exp.Add, exp.Sub, exp.Paren, exp.Parameter, exp.Placeholder),
+    *(exp.Neg, exp.Add, exp.Sub, exp.Paren, exp.Parameter, exp.Placeholder, exp.JSONPath, exp.JSONPathPart),
 )
 
+Portable = Callable[[exp.Expr], exp.Expr | None]
+"""Gives a condition in a form that has the same value on a shard; None if it has no such form."""
 
-def own_filters(
-    analysis: Analysis, ref: TableRef, is_deterministic: Callable[[exp.Expr], bool] | None = None
-) -> list[exp.Expr]:
+
+def own_filters(analysis: Analysis, ref: TableRef, portable: Portable | None = None) -> list[exp.Expr]:
     """The conditions of the statement that concern the rows of `ref` alone.
 
-    is_deterministic: whether all functions in a condition are; None to take plain comparisons only.
+    portable: None to take plain comparisons only, as sqlglot writes them.
     """
     scope = ref.scope
     if not isinstance(scope, exp.Select) or is_ranked(ref, scope) or ref.node.args.get("pivots"):
@@ -53,26 +54,23 @@ def own_filters(
             found += conjuncts(join.args.get("on"))
     filters = []
     for condition in found:
-        if (part := _implied(analysis, ref, condition)) is not None:
+        if (part := _implied(analysis, ref, condition, portable or (lambda same: same))) is not None:
             filters.append(part)
-        elif (
-            is_deterministic
-            and _is_about(analysis, ref, condition, _COMPUTED)
-            and is_deterministic(condition)
-        ):
-            tried = exp.Try(this=exp.Coalesce(this=condition.copy(), expressions=[exp.false()]))
+        elif portable and _is_about(analysis, ref, condition, _COMPUTED) and (part := portable(condition)):
+            tried = exp.Try(this=exp.Coalesce(this=part.copy(), expressions=[exp.false()]))
             filters.append(exp.Coalesce(this=tried, expressions=[exp.true()]))
     return filters
 
 
-def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr) -> exp.Expr | None:
+def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr, portable: Portable) -> exp.Expr | None:
     """What a condition asks of `ref` alone: `(a.x AND b.x) OR (a.y AND b.y)` asks `a.x OR a.y` of a."""
     if _is_about(analysis, ref, condition):
-        return condition
+        return portable(condition)
     if not isinstance(condition, exp.Or):
         return None
     cases = [
-        [part for part in conjuncts(case) if _is_about(analysis, ref, part)] for case in condition.flatten()
+        [sent for part in conjuncts(case) if _is_about(analysis, ref, part) and (sent := portable(part))]
+        for case in condition.flatten()
     ]
     return exp.or_(*(exp.and_(*parts) for parts in cases)) if all(cases) else None
 
@@ -87,8 +85,10 @@ def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple
     """Whether it has only columns of `ref`, constants, and operators of these kinds."""
     if isinstance(node, exp.Column):
         return resolve(analysis, ref.scope, node) is ref
-    if node.find(exp.Column) is None:
-        return all(isinstance(part, _CONSTANT) for part in node.walk())
+    if all(isinstance(part, _CONSTANT) for part in node.walk()):
+        return True
+    if node.is_leaf():  # Such as CURRENT_TIMESTAMP.
+        return False
     if isinstance(node, exp.In) and not node.expressions:
         return False
     return isinstance(node, kinds) and all(

@@ -24,7 +24,7 @@ from .analysis import TableRef
 from .colocation import keys_meet
 from .conditions import Link, correlations
 from .estimates import Counted, Estimate
-from .filters import own_filters, selectivity
+from .filters import Portable, own_filters, selectivity
 from .gather import mentioned_names, needed_columns
 from .parsing import DIALECT
 from .plan import Fragment, Move, MoveKind, MoveSlot, Piece, TableSlot
@@ -111,19 +111,17 @@ def width(kind: str) -> int:
 class Leavings:
     """How each reference of one statement would leave its shards. Asked once for each, and remembered.
 
-    is_deterministic: as in `own_filters`.
+    portable: as in `own_filters`.
     """
 
-    def __init__(
-        self, query: Query, moving: Moving, is_deterministic: Callable[[exp.Expr], bool] | None = None
-    ) -> None:
+    def __init__(self, query: Query, moving: Moving, portable: Portable | None = None) -> None:
         self.analysis = query.analysis
         self.conditions = query.conditions
         self.routes = query.routes
         self.moving = moving
         self._links = [*filter(same_values, [*self.conditions.links, *correlations(self.analysis)])]
         self._mentioned = mentioned_names(self.analysis)
-        self._filters = {ref: own_filters(self.analysis, ref, is_deterministic) for ref in self.analysis.refs}
+        self._filters = {ref: own_filters(self.analysis, ref, portable) for ref in self.analysis.refs}
 
     def rows(self, ref: TableRef) -> float:
         """About how many rows of a reference its own conditions leave."""

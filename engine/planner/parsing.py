@@ -8,6 +8,7 @@ Promises: a text that is parsed takes time in proportion to its length.
 from __future__ import annotations
 
 import logging
+from itertools import product
 from typing import ClassVar
 
 import sqlglot
@@ -31,6 +32,41 @@ _MOST_REPEATED = 10_000
 
 _OPENING = frozenset({"(", "[", "{", "CASE"})
 _CLOSING = frozenset({")", "]", "}", "END"})
+_BEFORE_CONDITION = frozenset({"WHERE", "ON", "AND", "OR", "("})
+_AFTER_CONDITION = frozenset(
+    {
+        *(
+            "AND",
+            "OR",
+            ")",
+            ",",
+            ";",
+            "WHERE",
+            "GROUP",
+            "HAVING",
+            "WINDOW",
+            "QUALIFY",
+            "ORDER",
+            "LIMIT",
+            "OFFSET",
+        ),
+        *(
+            "FETCH",
+            "UNION",
+            "EXCEPT",
+            "INTERSECT",
+            "SELECT",
+            "JOIN",
+            "INNER",
+            "LEFT",
+            "CROSS",
+            "SEMI",
+            "ANTI",
+        ),
+    }
+)
+_MOST_BOUNDARIES = 6
+"""How many possible starts, and how many ends, of a condition are tried."""
 
 
 class DollarParameters(DuckDB):
@@ -51,6 +87,26 @@ def parse(text: str) -> exp.Expr | None:
     except (SqlglotError, RecursionError, ValueError, IndexError):  # An IndexError for `SHOW ALL`.
         return None
     return statements[0] if len(statements) == 1 else None
+
+
+def condition_span(text: str, condition: exp.Expr) -> tuple[int, int] | None:
+    """Where a condition of a parsed statement is in its text; None if it is not found.
+
+    sqlglot records only the positions of names and literals, so the spans around these are parsed until one matches.
+    """
+    known = [
+        leaf.meta["start"] for leaf in condition.find_all(exp.Identifier, exp.Literal) if "start" in leaf.meta
+    ]
+    if not known:
+        return None
+    first, last, lexemes = min(known), max(known), significant(text)
+    starts = [
+        one.end for one in reversed(lexemes) if one.end <= first and one.text.upper() in _BEFORE_CONDITION
+    ]
+    ends = [one.start for one in lexemes if one.start > last and one.text.upper() in _AFTER_CONDITION]
+    spans = product(starts[:_MOST_BOUNDARIES], [*ends, len(text)][:_MOST_BOUNDARIES])
+    wanted = exp.Paren(this=condition.copy())
+    return next(((start, end) for start, end in spans if parse(f"({text[start:end]}\n)") == wanted), None)
 
 
 def _dialect_of(text: str) -> str | type[DollarParameters]:

@@ -69,6 +69,22 @@ def test_the_fallback_moves_only_the_columns_and_rows_that_are_used(events: Both
         assert analyzed(events, sql)["bytes"] < FEW_BYTES
 
 
+def test_the_fallback_pushes_down_filters_that_sqlglot_would_rewrite(events: Both) -> None:
+    events.change("UPDATE events SET payload = json_object('a.b', id, 'a', {'b': [id % 99]})")
+    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+        for condition in (
+            "payload ->> 'a.b' = '7'",
+            "id > 3 AND (payload -> 'a' -> 'b' ->> 0) = '7' AND id ** 2 BETWEEN 1 AND 90000 -- note",
+            "(kind ~ 'K7' OR kind ^@ upper('k99')) AND id < 500 ORDER BY id",
+            "NOT kind[2:] != '7' AND id < 500",
+        ):
+            sql = f"SELECT id, payload ->> 'a' FROM events WHERE {condition}"
+            events.check(sql)
+            assert analyzed(events, sql)["bytes"] < FEW_BYTES, condition
+        define(events, "CREATE TEMP MACRO len(x) AS 9")
+        events.check("SELECT count(payload ->> 'a') FROM events WHERE len(kind) = 9")
+
+
 def test_a_filter_of_the_fallback_does_not_fail_for_rows_that_the_query_excludes(events: Both) -> None:
     sql = (
         "SELECT count(*) FROM events WHERE id IN (SELECT 7) AND kind = 'K7' AND CAST(kind[2:] AS INTEGER) = 7"
