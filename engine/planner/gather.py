@@ -9,6 +9,7 @@ Promises: whatever DuckDB accepts is accepted.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from sqlglot import exp
 
@@ -21,15 +22,15 @@ from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot
 from .tier import Tier
 
 
-def table_fragment(name: str, ref: TableRef, route: TableRoute, mentioned: frozenset[str] | None) -> Fragment:
+def table_fragment(name: str, route: TableRoute, mentioned: frozenset[str] | None) -> Fragment:
     """The fragment that reads a table: the shards that `route` says, the columns that the statement mentions.
 
     Measured on TPC-H, naming the columns saves DuckDB half of what planning a union of four shards costs.
     """
     # An empty set of shards still needs the table's columns: one shard is read, and the conditions let nothing through.
     shards = route.shards or (0,)
-    columns = needed_columns(ref.table, mentioned)
-    return Fragment(name, (f"SELECT {columns} FROM ", TableSlot(ref.table)), shards, (route,), route.reason)
+    columns = needed_columns(route.table, mentioned)
+    return Fragment(name, (f"SELECT {columns} FROM ", TableSlot(route.table)), shards, (route,), route.reason)
 
 
 def needed_columns(table: Table, mentioned: frozenset[str] | None) -> str:
@@ -50,12 +51,12 @@ def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
     be wrong.
     """
     root = analysis.root
-    if not isinstance(root, (exp.Select, exp.SetOperation)):
+    if not isinstance(root, (exp.Select, exp.SetOperation, exp.Pivot)):
         return None
     for node in root.find_all(exp.Star, exp.Pivot, exp.Join, exp.Anonymous, exp.Columns):
         if isinstance(node, exp.Star) and not _means_no_column(node):
             return None
-        if isinstance(node, (exp.Pivot, exp.Columns)):
+        if isinstance(node, exp.Columns) or (isinstance(node, exp.Pivot) and not _names_its_columns(node)):
             return None
         if isinstance(node, exp.Join) and node.method.upper() == "NATURAL":
             return None
@@ -73,6 +74,14 @@ def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
     alone.update(receivers(root))
     whole = [ref.table for ref in analysis.refs if ref.name.lower() in alone]
     return frozenset(names).union(column.name.lower() for table in whole for column in table.columns)
+
+
+def _names_its_columns(pivot: exp.Pivot) -> bool:
+    """Whether a PIVOT has a GROUP BY or reads a subquery. Otherwise it groups by all other columns of its table."""
+    source = pivot.this or pivot.parent
+    return bool(pivot.args.get("group")) or (
+        isinstance(source, exp.Subquery) and isinstance(source.this, exp.Select)
+    )
 
 
 def _means_no_column(star: exp.Star) -> bool:
@@ -121,9 +130,9 @@ def gather(
         name = f"fragment_{number}"
         start, opening = _opening(analysis.text, ref)
         if opening:  # It means all columns and rows.
-            fragment = table_fragment(name, ref, routes[ref], None)
+            fragment = table_fragment(name, routes[ref], None)
         else:
-            fragment = leaving(ref, name) if leaving else table_fragment(name, ref, routes[ref], mentioned)
+            fragment = leaving(ref, name) if leaving else table_fragment(name, routes[ref], mentioned)
         alias = None if ref.has_alias else ref.node.name
         pieces = _shielded(fragment, alias) if shields else (FragmentSlot(fragment, alias),)
         replacements.append(Replacement(start, ref.end, (opening, *pieces)))
@@ -160,6 +169,16 @@ def _shielded(fragment: Fragment, alias: str | None) -> tuple[str | FragmentSlot
     """A fragment into whose scans nothing is pushed."""
     named = "" if alias is None else f" AS {quote_identifier(alias)}"
     return "(WITH shielded AS MATERIALIZED ", FragmentSlot(fragment), f" FROM shielded){named}"
+
+
+def with_copies(plan: Plan, tables: Sequence[Table], texts: Sequence[Analysis | None]) -> Plan:
+    """The plan with a copy of each of these tables. texts: the queries that may read them; None if not analyzed."""
+    names = [text and mentioned_names(text) for text in texts]
+    mentioned = None if None in names else frozenset(name for some in names for name in some or ())
+    reason = "the coordinator reads a copy of the table"
+    routes = [TableRoute(one, one.name, tuple(range(one.strategy.shard_count)), reason) for one in tables]
+    copies = tuple(table_fragment(f"copy_{at}", route, mentioned) for at, route in enumerate(routes, 1))
+    return replace(plan, routes=(*plan.routes, *routes), reads_more=True, copies=copies)
 
 
 def over_views(text: str, version: int, reason: str) -> Plan:

@@ -204,7 +204,8 @@ class Plan:
     called, where the merge SQL would call them otherwise. reads_more: whether the merge SQL names more relations than
     its fragments, such as views, which may read any table. estimate: of the groups or rows of the whole query, if the
     plan was chosen by it. is_bound: it was made of DuckDB's bound plan, and has the values of the parameters in it.
-    hints: how the query could move less, for EXPLAIN.
+    hints: how the query could move less, for EXPLAIN. copies: fragments that each take the place of one distributed
+    table, for merge SQL that reads it through its view.
     """
 
     tier: Tier
@@ -220,6 +221,7 @@ class Plan:
     estimate: Estimate | None = None
     is_bound: bool = False
     hints: tuple[str, ...] = ()
+    copies: tuple[Fragment, ...] = ()
 
     @property
     def left_out(self) -> tuple[tuple[int, int], ...]:
@@ -242,11 +244,11 @@ class Plan:
         return self.moved_bytes + sum(fragment.bytes or 0 for fragment in self.fragments())
 
     def fragments(self) -> tuple[Fragment, ...]:
-        """The fragments in the order in which the merge SQL names them, each once."""
+        """The fragments in the order in which the merge SQL names them, each once, and then the copies."""
         found = {
             piece.fragment.name: piece.fragment for piece in self.merge if isinstance(piece, FragmentSlot)
         }
-        return tuple(found.values())
+        return (*found.values(), *self.copies)
 
     def moves(self) -> list[Move]:
         """All of them, each once, and behind the moves that its source reads."""

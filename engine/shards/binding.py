@@ -81,16 +81,18 @@ def moved_rows(move: Move, shard: int, source: str) -> str:
     return rows if move.number_sql is None else f"{rows} WHERE {move.number_sql} = {shard}"
 
 
-def view_sql(table: Table) -> tuple[str, str]:
+def view_sql(table: Table, query: str = "") -> tuple[str, str]:
     """The statements that make the gateway's two views of a table.
 
     The first has the rows of all its shards, the second bears the user's own name for the table and reads the first
     by its bare name: on a connection that has a temporary view of that name, the table is what that view says.
+    query: that of the first view, for a table without local shards.
     """
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     rows = quote_identifier(rows_name(table))
+    query = query or projection_sql(table, columns)
     return (
-        f"CREATE OR REPLACE VIEW memory.{quote_identifier(table.schema)}.{rows} AS {projection_sql(table, columns)}",
+        f"CREATE OR REPLACE VIEW memory.{quote_identifier(table.schema)}.{rows} AS {query}",
         f"CREATE OR REPLACE VIEW {view_name(table)} AS SELECT {columns} FROM {rows}",
     )
 

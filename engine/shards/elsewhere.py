@@ -19,7 +19,7 @@ from ..sql.sequences import on_shards
 from ..storage import duck
 from ..storage.shard import PREFIX
 from ..types import Column, quote_identifier, quote_string
-from .binding import rows_name, view_name
+from .binding import rows_name, view_sql
 from .names import shard_table
 
 if TYPE_CHECKING:
@@ -45,9 +45,14 @@ def defining_table(table: Table) -> str:
     return empty_table(table) if table.is_distributed else shard_table(table, 0)
 
 
+def numbered_name(table: Table) -> str:
+    """The name of `numbered_view` in its schema."""
+    return f"{rows_name(table)} with rowid"
+
+
 def numbered_view(table: Table) -> str:
     """The view by which a query reads a distributed table with `rowid` as its last column."""
-    return f"{quote_identifier(table.schema)}.{quote_identifier(rows_name(table))}"
+    return f"{quote_identifier(table.schema)}.{quote_identifier(numbered_name(table))}"
 
 
 def with_rowid(table: Table) -> Table:
@@ -65,8 +70,10 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
         for statements in (one.made_by, (_bare(table),)):
             if statements and _replace(own, table, statements):
                 break
-    duck.execute(connection, _view(one, view_name(table), table))
-    duck.execute(connection, _view(one, f"memory.{numbered_view(table)}", with_rowid(table)))
+    for sql in view_sql(table, _refusal(one, table)):
+        duck.execute(connection, sql)
+    numbered = _refusal(one, with_rowid(table))
+    duck.execute(connection, f"CREATE OR REPLACE VIEW memory.{numbered_view(table)} AS {numbered}")
 
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
@@ -90,6 +97,7 @@ def drop(connection: duck.Connection, table: Table) -> None:
         connection, "SELECT 1 FROM system.main.duckdb_databases() WHERE database_name = ?", [DATABASE]
     )
     if attached:
+        duck.execute(connection, f"DROP VIEW IF EXISTS memory.{numbered_view(table)}")
         duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
 
 
@@ -105,7 +113,7 @@ def _bare(table: Table) -> str:
     return f"CREATE TABLE {empty_table(table)} ({', '.join(columns)})"
 
 
-def _view(one: GroupedTable, view: str, table: Table) -> str:
+def _refusal(one: GroupedTable, table: Table) -> str:
     select = "*, rowid" if table.columns[-1] is ROWID else "*"
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
     why = quote_string(f'this statement cannot read distributed table "{table.name}"')
@@ -114,6 +122,6 @@ def _view(one: GroupedTable, view: str, table: Table) -> str:
         f"CAST(refusal AS {column.type}){collated.get(column.name, '')}" for column in table.columns
     )
     return (
-        f"CREATE OR REPLACE VIEW {view} AS SELECT {select} FROM {empty_table(table)} UNION ALL SELECT {columns}"
+        f"SELECT {select} FROM {empty_table(table)} UNION ALL SELECT {columns}"
         f" FROM (SELECT CAST(system.main.error({why}) AS VARCHAR) AS refusal) WHERE refusal IS NULL"
     )

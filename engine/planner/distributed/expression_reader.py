@@ -31,7 +31,7 @@ from .expressions import (
     separated,
     term,
 )
-from .operators import Call
+from .operators import Call, UnsupportedError
 from .tokens import Span, Tokens, unquoted
 
 CLOCKS = frozenset(
@@ -234,6 +234,8 @@ class ExpressionReader:
         return call
 
     def _aggregate(self, call: Call) -> Column:
+        if call.name == "bitstring_agg" and len(call.arguments) == 1:
+            raise UnsupportedError("bitstring_agg without bounds needs the statistics of a whole column")
         if call.name in ("count", "count_star", "grouping") and not call.suffix:
             sql_type = "BIGINT"
         else:

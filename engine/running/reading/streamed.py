@@ -32,7 +32,7 @@ from ...gateway.recording import expect, work
 from ...planner.plan import Fragment, Move, Plan
 from ...results.opening import Opening, WantsArrow
 from ...results.result import Result
-from ...shards.binding import attached_sql, union_of
+from ...shards.binding import attached_sql, rows_name, union_of
 from ...shards.elsewhere import empty_table
 from ...shards.names import shard_table
 from ...sql.parameters import check_parameters, parameters_in
@@ -140,6 +140,7 @@ class Streams:
         self._lock = threading.Lock()
         self._closed = False
         self._registered: list[str] = []
+        self._views: list[str] = []
         self._tables: dict[str, str] = {}
         """What has the rows of a move, or of a fragment that is kept."""
         self._databases: list[str] = []
@@ -159,7 +160,22 @@ class Streams:
         if self._spread is not None and self._spread.are_apart:
             kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
         bound = {fragment.name: self._bound(fragment, kept) for fragment in fragments}
+        for copy in plan.copies:
+            self._substitute(copy, self._collated(copy, bound[copy.name]))
         return plan.merge_sql(lambda fragment: self._collated(fragment, bound[fragment.name]))
+
+    def _substitute(self, copy: Fragment, relation: str) -> None:
+        """Have the view of a distributed table read a copy. Columns that were not copied are NULL."""
+        table = copy.routes[0].table
+        copied = {column.name for column in self._forms[copy.name].columns}
+        columns = ", ".join(
+            ("" if column.name in copied else f"CAST(NULL AS {column.type}) AS ")
+            + quote_identifier(column.name)
+            for column in table.columns
+        )
+        view = quote_identifier(rows_name(table))
+        self._views.append(view)
+        duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS SELECT {columns} FROM {relation}")
 
     def _collated(self, fragment: Fragment, relation: str) -> str:
         """The rows that groups have of a table, with the collations of its columns: a union has those of any part."""
@@ -214,6 +230,9 @@ class Streams:
         for name in self._registered:
             with suppress(Error):
                 duck.guarded(partial(self._gateway.unregister, name))
+        for view in self._views:
+            with suppress(Error):
+                duck.clean_up(self._gateway, f"DROP VIEW IF EXISTS temp.{view}")
         self._connections.snapshots.give_back(self._gateway, self._snapshots)
         if self._databases:
             with self._connections.reader(None) as connection, suppress(Error):

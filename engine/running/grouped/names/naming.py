@@ -156,7 +156,7 @@ def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
     if len(name) == 1 and folded(name[0]) in context.temporaries:
         return None
     if name[-1].startswith(ROWS_PREFIX):  # `numbered_view`
-        name = tuple(one.identifier for one in significant(name[-1].removeprefix(ROWS_PREFIX))[::2]) or name
+        name = tuple(one.identifier for one in significant(name[-1].removeprefix(ROWS_PREFIX))[:3:2]) or name
     return context.gateway.find_grouped(name)
 
 

@@ -2,13 +2,15 @@
 
 A query whose shard keys name one group is sent there as it is. Any other is bound by DuckDB and planned by
 `planner/distributed`. If DuckDB cannot export its plan, the query's own text runs at the coordinator, over the columns
-that it mentions and the rows that its filters keep.
+that it mentions and the rows that its filters keep. Where the name of a table cannot be replaced, as in a temporary
+view, the table is read from a copy of those columns.
 Promises: whatever a query reads beside distributed tables is reported, so that all is read as of one snapshot.
 Leaves to others: running a plan (`reading.py`).
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -16,25 +18,29 @@ from typing import TYPE_CHECKING
 
 from ....catalog.grouped import groups_for, planned_over
 from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
-from ....errors import NotSupportedError
+from ....gateway.connections.reach import reached
 from ....gateway.connections.transport import are_plain
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
+from ....planner.analysis import analyse
 from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
 from ....planner.distributed.operators import UnsupportedError
 from ....planner.distributed.planner import plan_bound
+from ....planner.gather import over_views, with_copies
 from ....planner.moving import Moving
 from ....planner.plan import Fragment, Plan
 from ....planner.planner import plan_query, route_query
 from ....planner.tier import Tier
-from ....shards.binding import rows_name
-from ....shards.elsewhere import with_rowid
+from ....shards.elsewhere import numbered_name, with_rowid
+from ....sql.bodies import view_body
+from ....sql.fingerprint import number_parameters
+from ....sql.statement import Statement
 from ....types import Parameters
 from ...context import Context
 from ...explaining import check_binds
 from ...reading.fragments import as_planned
 from ..connections.sessions import GroupSessions
-from ..names.naming import called_macro
+from ..names.naming import called_macro, texts_reached
 from .binding import Binding, binds_the_same
 from .sampling import Samples
 from .statistics import GroupStatistics
@@ -42,6 +48,8 @@ from .statistics import GroupStatistics
 if TYPE_CHECKING:
     from ...reading.forms import Forms
 
+_NEEDS_STATISTICS = re.compile(r"\bbitstring_agg\b", re.IGNORECASE)
+"""Without explicit bounds, its result depends on the minimum and maximum of the whole stored column."""
 _MARK = "OVER GROUPS "
 """Before the texts by which shapes are kept: their places are no shards of this database."""
 
@@ -135,18 +143,29 @@ def plan_gather(
     groups = groups_for(tables)
     catalog = planned_over(context.gateway.catalog, groups, context.temporaries, with_others=True)
     for table in (catalog.tables[one.table.key] for one in tables if one.table.key in catalog.tables):
-        catalog.tables[table.key[0], rows_name(table).lower()] = with_rowid(table)
+        catalog.tables[table.key[0], numbered_name(table).lower()] = with_rowid(table)
     statistics = GroupStatistics(context.gateway, sessions, groups)
     moving = Moving(statistics, context.collations.has, is_here=partial(_is_here, groups), has_views=False)
     with context.binder.given(parameters) as binder:
         plan = plan_query(sql, parameters, catalog, binder, frozenset({Tier.GATHER}), moving).plan
-    if not plan.routes:
-        raise NotSupportedError(
-            "this query cannot be planned for distributed tables",
-            detail=reason,
-            hint="Split it into several statements, with a temporary table between them.",
-        )
+    _, *definitions = texts_reached(context, sql)
+    indirect = [_query_of(text) for text in definitions]
+    if not plan.routes or any(_NEEDS_STATISTICS.search(text) for text in (sql, *indirect)):
+        plan, indirect = over_views(number_parameters(sql), catalog.version, reason), [sql, *indirect]
+    elif plan.reads_more and "query_table" in sql.lower():
+        indirect.append(sql)
+    # Unlike `catalog`, this includes tables that have the name of a temporary one.
+    whole = planned_over(context.gateway.catalog, groups)
+    if copied := reached("\n".join(indirect), whole, (whole.tables[one.table.key] for one in tables)):
+        texts = [None if "query_table" in text.lower() else analyse(text, whole) for text in indirect]
+        plan = with_copies(plan, copied, texts)
     return _over(context, sessions, replace(plan, reason=reason), groups)
+
+
+def _query_of(text: str) -> str:
+    """The query of a CREATE VIEW; any other text as it is."""
+    body = view_body(text) if Statement(text).object_kind == "VIEW" else None
+    return text if body is None else text[body.start : body.end]
 
 
 def _key(context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters) -> Hashable:

@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-from duckraft.engine.errors import Error, NotSupportedError
+from duckraft.engine.errors import Error
 from duckraft.engine.planner.distributed.operators import UnsupportedError
 from duckraft.engine.running.grouped.queries.binding import Binding
 from tests.engine.planner.distributed.checking import analyzed, check, misestimated
@@ -75,7 +75,7 @@ def test_the_fallback_pushes_down_filters_that_sqlglot_would_rewrite(events: Bot
         for condition in (
             "payload ->> 'a.b' = '7'",
             "id > 3 AND (payload -> 'a' -> 'b' ->> 0) = '7' AND id ** 2 BETWEEN 1 AND 90000 -- note",
-            "(kind ~ 'K7' OR kind ^@ upper('k99')) AND id < 500 ORDER BY id",
+            "(kind ~ '^K7$' OR kind ^@ upper('k99')) AND id < 500 ORDER BY id",
             "NOT kind[2:] != '7' AND id < 500",
         ):
             sql = f"SELECT id, payload ->> 'a' FROM events WHERE {condition}"
@@ -95,12 +95,50 @@ def test_a_filter_of_the_fallback_does_not_fail_for_rows_that_the_query_excludes
         events.check(sql.replace("kind[2:]", "substr(kind, 2)"))
 
 
-def test_a_wide_pivot_in_a_temporary_view_is_refused_instead_of_exported_for_minutes(events: Both) -> None:
+def test_a_wide_pivot_in_a_temporary_view_moves_only_its_columns(events: Both) -> None:
     kinds = ", ".join(f"'K{number}'" for number in range(100))
     define(events, f"CREATE TEMP VIEW wide AS PIVOT (SELECT kind FROM events) ON kind IN ({kinds})")
-    with pytest.raises(NotSupportedError) as raised:
-        events.session.execute("SELECT K7 FROM wide")
-    assert "PIVOT" in raised.value.detail
+    events.check("SELECT K7 FROM wide")
+    events.check("SELECT K7, payload FROM wide, events WHERE id = ?", [7])
+    assert analyzed(events, "SELECT K7 FROM wide")["bytes"] < 20 * ROWS
+
+
+@pytest.mark.parametrize("isolation", [None, "READ COMMITTED", "REPEATABLE READ"])
+def test_the_fallback_reads_tables_whose_names_it_cannot_replace(events: Both, isolation: str | None) -> None:
+    events.create("kinds", "(kind VARCHAR COLLATE NOCASE)", "REFERENCE ON GROUPS (east, west)")
+    events.change("INSERT INTO kinds VALUES ('k1')")
+    define(events, "CREATE TEMP MACRO below(n) AS TABLE FROM events WHERE id < n")
+    define(events, "CREATE TEMP MACRO latest() AS (SELECT max(id) FROM events)")
+    define(events, "CREATE TEMP VIEW renamed(a, b) AS FROM main.events")
+    if isolation:
+        events.session.execute(f"BEGIN ISOLATION LEVEL {isolation}")
+    events.change("DELETE FROM events WHERE id = 2")
+    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+        for sql in (
+            "FROM below(4)",
+            "SELECT latest()",
+            "SELECT max(b) FROM renamed",
+            "SELECT sum(#1) FROM events JOIN kinds USING (kind)",
+            "FROM kinds, query_table('events') WHERE id = 1",
+            "FROM query('FROM events') WHERE id = 1",
+        ):
+            events.check(sql)
+        assert events.session.execute("FROM below(5000), range(100)").fetchone()
+    check(events, "SELECT count(*) FROM events")
+    with (
+        patch.object(Binding, "export", side_effect=UnsupportedError("no plan")),
+        pytest.raises(Error, match="convert"),
+    ):
+        events.session.execute("SELECT b::INTEGER FROM renamed").fetchall()
+    if isolation:
+        events.session.execute("ROLLBACK")
+    assert check(events, "SELECT max(id) FROM events").fragments()
+
+
+def test_bitstring_agg_takes_its_bounds_from_the_whole_column(events: Both) -> None:
+    events.check("SELECT bitstring_agg(id) FROM events")
+    events.check("SELECT bitstring_agg(id) FROM events WHERE kind = 'K7'")
+    check(events, "SELECT bitstring_agg(id, 0, 5000) FROM events")
 
 
 def test_intervals_are_checked_before_they_leave_a_group(events: Both) -> None:
