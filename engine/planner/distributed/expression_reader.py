@@ -263,7 +263,7 @@ class ExpressionReader:
 
 
 def _can_fail(name: str, arguments: Sequence[Expr]) -> bool:
-    """Whether a function rejects some values of its arguments. Overflows are too rare to plan for."""
+    """Whether a function rejects some values of its arguments. For overflows, see `can_overflow`."""
     if name in _DIVISIONS:
         return bool(arguments[-1].columns)
     if _JSON_READERS.fullmatch(name):

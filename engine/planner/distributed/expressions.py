@@ -82,6 +82,7 @@ BOOLEAN = "BOOLEAN"
 _INTEGER = re.compile(r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)")
 _STRICT = frozenset({"CAST", "+", "-", "*", "/", "~~", "!~~", *COMPARISONS})
 """Operators whose value is NULL if an argument is."""
+_ARITHMETIC = frozenset({"+", "-", "*", "<<", "abs", "add", "subtract", "multiply", "factorial", "lcm"})
 _WIDTHS = (
     (re.compile(r"BOOLEAN|U?TINYINT"), 1),
     (re.compile(r"U?SMALLINT"), 2),
@@ -184,6 +185,17 @@ def _cast_can_fail(expression: Expr, sql_type: str) -> bool:
     if source.startswith("U") == sql_type.startswith("U"):
         return width(sql_type) < width(source)
     return sql_type.startswith("U") or width(sql_type) <= width(source)
+
+
+def can_overflow(expression: Expr) -> bool:
+    """Whether it has arithmetic on columns that fails if the result is too large for its type."""
+    if isinstance(expression, Column) or not expression.columns:
+        return False
+    arguments = expression.arguments
+    is_checked = expression.op in _ARITHMETIC and not any(
+        one.type in ("FLOAT", "DOUBLE") for one in arguments
+    )
+    return is_checked or any(map(can_overflow, arguments))
 
 
 def op_of(expression: Expr) -> str:

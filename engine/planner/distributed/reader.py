@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from itertools import pairwise
 
 from .environment import Environment
@@ -21,6 +22,7 @@ from .expressions import (
     Expr,
     Term,
     Trait,
+    can_overflow,
     compare,
     operands,
     over_nulls,
@@ -196,7 +198,8 @@ class _Reader:
             text = f"USING {tokens.text(clauses['USING'])}"
             node = Clause(node, text, is_local="%" in text and "reservoir" not in text.lower())
         if "WHERE" in clauses:
-            node = filtered(node, operands("AND", expressions.read(clauses["WHERE"])))
+            conditions = operands("AND", expressions.read(clauses["WHERE"]))
+            node = filtered(node, [_with_overflow(one, node) for one in conditions])
         at, end = clauses["SELECT"]
         keys = None
         expressions.extracted = extracted = Extracted()
@@ -386,3 +389,13 @@ def _outside_recursions(node: Node) -> list[Node]:
     if isinstance(node, SetOperation) and node.recursion:
         return []
     return [node, *(below for one in node.inputs for below in _outside_recursions(one))]
+
+
+def _with_overflow(condition: Expr, below: Node) -> Expr:
+    """A filter as a fallible one if it can overflow. A join condition stays free to move to its join."""
+    if isinstance(condition, Column) or not can_overflow(condition):
+        return condition
+    joins = (one for one in below.walk() if isinstance(one, Join))
+    if any(all(condition.columns & side.columns for side in join.inputs) for join in joins):
+        return condition
+    return replace(condition, traits=condition.traits | Trait.FALLIBLE)

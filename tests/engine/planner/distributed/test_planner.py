@@ -109,3 +109,17 @@ def test_a_cached_plan_follows_parameters_definitions_and_the_clock(both: Both) 
         check(both, "SELECT count(*) FROM v")
     first, second = (both.session.execute("SELECT max(now()) FROM a").fetchall() for _ in range(2))
     assert first < second
+
+
+def test_arithmetic_does_not_overflow_on_rows_that_a_subquery_excludes(both: Both) -> None:
+    both.create("big", "(k INTEGER, j INTEGER, v INTEGER)", "SHARD BY HASH (k) ON GROUPS (east, west, north)")
+    both.change(
+        "INSERT INTO big SELECT range, range % 10 * 2, if(range % 2, 2000000000, range) FROM range(40)"
+    )
+    for seed, condition in enumerate(("v * v > 4", "v + v = k + k", "-v - v < k", "abs(v * 2) > 4")):
+        for rows in (
+            "FROM big WHERE k + 0 IN (SELECT j FROM big)",
+            "SELECT p.* FROM big p JOIN big q ON p.k + 0 = q.j",
+        ):
+            with misestimated(seed):
+                check(both, f"FROM ({rows}) WHERE {condition}")
