@@ -9,14 +9,18 @@ Leaves to others: the sessions (`sessions.py`), keeping rows (`duckraft.engine.r
 from __future__ import annotations
 
 import json
+import socket
 import threading
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
+from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.groups import Offer
 
 from .links.links import Links
+from .links.requests import Answer, ask
 from .links.services import Peer
 
 if TYPE_CHECKING:
@@ -36,6 +40,7 @@ class Exchange:
         self._links = links
         self._offered: dict[str, OfferedRows] = {}
         self._outside: Links | None = None
+        self._idle: dict[str, socket.socket] = {}
         self._lock = threading.Lock()
         links.serve(_SERVICE, self._answer, joining=True)
 
@@ -44,6 +49,8 @@ class Exchange:
         with self._lock:
             if self._outside is not None:
                 self._outside.close()
+            while self._idle:
+                self._idle.popitem()[1].close()
 
     def offer(self, name: str, rows: OfferedRows) -> None:
         """Give these rows to who asks for this name, until `withdraw`."""
@@ -66,8 +73,27 @@ class Exchange:
             yield from own.pieces(part)
             return
         request = json.dumps([offer.name, part]).encode()
-        with closing(self._dialer().ask(offer.place, _SERVICE, request, _PIECE_S)) as answer:
+        first, answer = self._ask(offer.place, request)
+        answer.reuse = partial(self._keep, offer.place)
+        with closing(answer):
+            yield first
             yield from answer
+
+    def _ask(self, place: str, request: bytes) -> tuple[bytes, Answer]:
+        """The first piece and the rest, over an idle connection if possible: a handshake costs more than few rows."""
+        with self._lock:
+            idle = self._idle.pop(place, None)
+        if idle is not None:
+            with suppress(OperationalError):  # The other node has closed it. Earlier versions do so at once.
+                answer = ask(idle, request, _PIECE_S)
+                return next(answer), answer
+        answer = self._dialer().ask(place, _SERVICE, request, _PIECE_S)
+        return next(answer), answer
+
+    def _keep(self, place: str, connection: socket.socket) -> None:
+        with self._lock:
+            if self._idle.setdefault(place, connection) is not connection:
+                connection.close()
 
     def _dialer(self) -> Links:
         with self._lock:

@@ -74,16 +74,21 @@ class Sender:
 
 
 class Answer(Iterator[bytes]):
-    """What another node answers, piece by piece. It closes itself at the end and after an error."""
+    """What another node answers, piece by piece. It closes itself at the end and after an error.
+
+    reuse: if set, it gets the connection after a complete answer, for another `ask` of the same service.
+    """
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
         self._assembler = Assembler()
+        self._is_open = True
+        self.reuse: Callable[[socket.socket], None] | None = None
 
     def __next__(self) -> bytes:
         piece = None
         try:
-            if self._socket.fileno() >= 0:
+            if self._is_open:
                 piece = self._next()
         finally:
             if piece is None:
@@ -94,10 +99,12 @@ class Answer(Iterator[bytes]):
 
     def close(self) -> None:
         """Let the other node know that nobody reads the rest. Closing twice is fine."""
-        self._socket.close()
+        if self._is_open:
+            self._is_open = False
+            self._socket.close()
 
     def __del__(self) -> None:
-        self._socket.close()
+        self.close()
 
     def _next(self) -> bytes | None:
         with _told_if_lost():
@@ -106,6 +113,9 @@ class Answer(Iterator[bytes]):
                 if header.kind is Kind.ERROR:
                     raise told_error(body)
                 if header.kind is Kind.END:
+                    if self.reuse is not None:
+                        self._is_open = False
+                        self.reuse(self._socket)
                     return None
                 if header.kind is not Kind.DATA:
                     raise violation(f"unexpected {header.kind.name} in a response")
@@ -148,15 +158,21 @@ def argument(sock: socket.socket) -> bytes:
 
 
 def respond(sock: socket.socket, handler: Callable[[bytes], Iterable[bytes]]) -> None:
-    """Answer the request that comes, and close the socket. What the handler raises goes to the one who asks."""
+    """Answer the requests that come, and close the socket. What the handler raises goes to the one who asks."""
     sender = Sender(sock)
     with closing(sock), suppress(Gone):
         try:
             request = argument(sock)
-            sock.settimeout(_STALLED_S)
-            for piece in handler(request):
-                sender.message(piece)
-            sender.frame(frame(Kind.END))
+            while True:
+                sender = Sender(sock)  # The pause between requests must not count as a slow network.
+                sock.settimeout(_STALLED_S)
+                for piece in handler(request):
+                    sender.message(piece)
+                sender.frame(frame(Kind.END))
+                try:
+                    request = argument(sock)
+                except Error:  # The connection was closed, or has been idle for too long.
+                    return
         except Gone:
             raise
         except Error as error:
