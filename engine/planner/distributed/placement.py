@@ -42,6 +42,8 @@ LARGE_BYTES = 2 << 20
 """More than this is worth a shuffle, so that the groups work on it in parallel."""
 LARGE_FINAL_BYTES = 16 << 20
 """The same where the rows would otherwise stream to the coordinator, which saves a step."""
+_VALUES_PER_PLACE = 200
+"""A key with this many distinct values for each place is taken to spread rows evenly."""
 
 
 class Kind(Enum):
@@ -245,6 +247,12 @@ class Planning:
         if not self.is_large(placed.node, wanted, is_final=is_final):
             return self.broadcast(placed, wanted, reason)
         if usable := [key for key in keys if is_key(key) and not key.traits]:
+            # Rows that are partitioned by one key stay in place for every later operator that has it among its keys.
+            enough = _VALUES_PER_PLACE * len(placed.placement.places)
+            if len(usable) > 1:
+                usable = next(
+                    ([key] for key in usable if self.estimator.distinct(placed.node, [key]) >= enough), usable
+                )
             return self.shuffle(placed, Scheme(placed.placement.places), usable, wanted, reason)
         return Placed(self.gather(placed, wanted, reason).node, Placement(Kind.SINGLE, self.groups))
 

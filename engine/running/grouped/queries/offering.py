@@ -41,6 +41,6 @@ def offer(result: Result, directory: Path, *, is_dealt: bool) -> OfferedRows:
 def _dealt(batches: Iterable[pa.RecordBatch]) -> Iterator[tuple[int, pa.RecordBatch]]:
     for batch in batches:
         last = batch.num_columns - 1
-        numbers = batch.column(last).to_numpy()
+        numbers = batch.column(last).to_numpy().astype("uint16")  # numpy sorts wider integers by comparison.
         for part, piece in scatter(batch.remove_column(last), numbers, int(numbers.max()) + 1):
             yield part, piece.gathered()

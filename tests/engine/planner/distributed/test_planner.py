@@ -123,3 +123,10 @@ def test_arithmetic_does_not_overflow_on_rows_that_a_subquery_excludes(both: Bot
         ):
             with misestimated(seed):
                 check(both, f"FROM ({rows}) WHERE {condition}")
+
+
+def test_one_shuffle_serves_all_operators_that_share_a_key_with_many_values(both: Both) -> None:
+    sql = "SELECT s, d, sum(count(*)) OVER (PARTITION BY s) FROM a GROUP BY s, d"
+    for values, shuffles in ((10_000, 1), (3, 2)):
+        with estimated({"a": 10**9}, {"s": values, "d": 10**7}):
+            assert len(check(both, sql).moves()) == shuffles
