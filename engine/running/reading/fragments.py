@@ -44,6 +44,11 @@ def has_plain_types(context: Context, sql: str) -> bool:
     return sql.startswith(f"SELECT{_PLANNED}{_PLAIN}") and bool(context.client.node)
 
 
+def reads_moved_rows(sql: str) -> bool:
+    """Whether a statement is a fragment that reads the temporary table of a move."""
+    return sql.startswith(_MARKED) and 'temp."move_' in sql
+
+
 def over_shards(sql: str, catalog: Catalog) -> str:
     """A fragment in which each `(SELECT "a", "b" FROM "schema"."table")` reads the table's shards directly.
 

@@ -27,6 +27,7 @@ from ...sql.parameters import parameters_in
 from ...sql.sequences import draws
 from ...storage import duck
 from ...types import Parameters, quote_identifier
+from .fragments import reads_moved_rows
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
@@ -70,7 +71,9 @@ def run_in_room(
     Raises errors.Error.
     """
     gateway, connections = context.gateway, context.connections
-    if plan.fragments() and not plan.reads_more:
+    if reads_moved_rows(sql):
+        read = 0  # No estimate is possible: it is made on another connection, which does not have those rows.
+    elif plan.fragments() and not plan.reads_more:
         read = bytes_read(plan, partial(_bytes_of, gateway))
     else:
         read = _bytes_in(gateway, _sharded_tables(gateway, sql))

@@ -10,6 +10,7 @@ import pytest
 from duckraft.engine.errors import Error
 from duckraft.engine.planner.distributed.operators import UnsupportedError
 from duckraft.engine.running.grouped.queries.binding import Binding
+from duckraft.engine.running.reading import appetite, memory
 from tests.engine.planner.distributed.checking import analyzed, check, misestimated
 from tests.engine.running.grouped.both import Both, opened
 
@@ -162,3 +163,12 @@ def test_a_right_asof_join_keeps_rows_with_null_keys(events: Both) -> None:
     events.check(
         f"SELECT o.* FROM (FROM events WHERE id + 0 = 1) l ASOF RIGHT JOIN ({right}) o USING (kind, id)"
     )
+
+
+def test_no_memory_estimate_is_attempted_for_a_fragment_that_reads_moved_rows(events: Both) -> None:
+    with (
+        patch.object(memory, "_FITTING", 1 << 60),
+        patch.object(appetite, "kept_bytes", return_value=0) as asked,
+    ):
+        assert check(events, "SELECT count(*) FROM events a JOIN events b ON a.id = b.id + 1").moves()
+    assert {"move_" in call.args[2] for call in asked.call_args_list} == {False}
