@@ -28,7 +28,7 @@ from ..traffic import between, over_loopback, sent
 from . import data
 from .run import plain_answer, sharded_answer
 
-BUSIEST_GOAL, ALL_GOAL = 0.7, 3.0
+BUSIEST_GOAL, ALL_GOAL = 0.7, 1.8
 _ASKED = "n1"
 _CLAUSE = re.compile(r"(SHARD BY HASH \(\w+\)|REFERENCE);")
 _HEADING = f"{'query':>5} {'DuckDB':>9} {'busiest':>9} {'all':>9} {'sent':>9} {'of n1':>9}"
