@@ -104,9 +104,9 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
 def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
     """The tables with keys over shards, or that some refer to: groups cannot keep these."""
     kept = (
-        (table.key, key.parent_key) for table in gateway.catalog.ready_tables() for key in table.foreign_keys
+        (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
     )
-    unique = (table.key for table in gateway.catalog.ready_tables() if table.unique_keys)
+    unique = (table.key for table in gateway.catalog.listed_tables() if table.unique_keys)
     with gateway.asking(about_rows=False) as connection:
         return linked_tables(connection).union(*kept, unique)
 

@@ -24,7 +24,7 @@ def participant_of(
 ) -> Participant:
     """That of a table in one session. table: None for a temporary one. altering: as `LocalParticipant` takes it."""
     if table is None or not table.is_distributed:
-        if connections.transactions.is_remote:
+        if table is not None and connections.transactions.is_remote:
             connections.transactions.check_layout()
             raise SerializationError(
                 "a table was recreated after the statement was planned", hint="Retry the transaction."

@@ -17,11 +17,15 @@ PinnedKey = tuple[int, Key]
 
 @dataclass(frozen=True, slots=True)
 class LockedRows:
-    """shards: placements of the table, ascending. keys: of the rows there; None for all rows of these shards."""
+    """shards: placements of the table, ascending. keys: of the rows there; None for all rows of these shards.
+
+    is_narrowed: the keys were looked up, so the statement's text does not show that it writes no other rows.
+    """
 
     table: Table
     shards: tuple[int, ...]
     keys: tuple[PinnedKey, ...] | None = None
+    is_narrowed: bool = False
 
     @property
     def places(self) -> Sequence[tuple[int, Key | None]]:

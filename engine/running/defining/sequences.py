@@ -125,7 +125,7 @@ def dependents_of(gateway: Gateway, sequence: Sequence) -> list[Table]:
     Raises ProgrammingError if one over groups has: nothing takes that along.
     """
     for one in gateway.catalog.grouped.values():
-        if sequence.key in _drawn_by_defaults(gateway, one.table):
+        if one.table.key == sequence.owner or sequence.key in _drawn_by_defaults(gateway, one.table):
             raise ProgrammingError(
                 f'Cannot drop entry "{sequence.name}" because there are entries that depend on it.',
                 sqlstate="2BP01",

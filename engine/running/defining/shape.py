@@ -114,7 +114,7 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
         with at_position(clause.position):
             return duck.rows(connection, f"SELECT CAST(({expression}) AS {kind})")[0][0]
 
-    if replace(clause, groups=()).is_silent and not _can_place_rows(create, shape):
+    if clause.is_silent and not _can_place_rows(create, shape):
         clause = replace(clause, kind="reference")
     strategy = strategy_for(clause, shape, gateway.catalog.default_shards, other, evaluate)
     _check_stored(shape, strategy, clause.position)

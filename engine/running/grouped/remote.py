@@ -7,6 +7,7 @@ Leaves to others: the commit (`transactions/committing.py`), queries (`queries/f
 """
 
 from __future__ import annotations
+from ...sql.lexer import significant
 
 import itertools
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -127,6 +128,11 @@ class RemoteParticipant:
         self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
     ) -> Sequence[Result]:
         connections, text = self._context.connections, Composed(((sql, 0),))
+        is_narrowed = any(one.is_narrowed for one in self._targets)
+        if is_narrowed:
+            self._lock_targets()
+            places = {place for one in self._targets for place, _ in one.places}
+            shards = [shard for shard in shards if table.placements[shard] in places] or shards[:1]
         is_one = len(shards) == 1 and len(_copies(table, 0)) == 1
         if not is_one:
             text = with_values(connections.gateway, sql)
@@ -136,11 +142,11 @@ class RemoteParticipant:
         )
         self._are_locked, results = True, []
         for shard in sorted(shards, key=table.groups.__getitem__):
-            with in_statement(text), work(CHANGE, table.placements[shard]) as done:
+            with at_position(None) if is_narrowed else in_statement(text), work(CHANGE, table.placements[shard]) as done:
                 for group in _copies(table, shard):
                     if not (is_all and transactions.open().implicit):  # Otherwise the group commits at once.
                         self._enter(group)
-                    result = self._run(group, text.sql, parameters, returning=returning)
+                    result = self._run(group, _marked(text.sql) if is_narrowed else text.sql, parameters, returning=returning)
                 done.rows = result.rowcount
             results.append(result)
         return results
@@ -315,6 +321,12 @@ def attach(context: Context) -> None:
     """Give a session its participant for distributed tables."""
     if context.connections.remote is None:
         context.connections.remote = RemoteParticipant(context)
+
+
+def _marked(sql: str) -> str:
+    """DML for which a group takes no locks."""
+    verb = significant(sql)[0]
+    return f"{verb.text}{LOCKED}{sql[verb.end :]}"
 
 
 def _copies(table: Table, shard: int) -> Sequence[str]:

@@ -61,12 +61,14 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
 
 
 def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
-    """Raise NotSupportedError if tables would leave keys behind that duckraft keeps: groups cannot keep them."""
-    for one in wanted.tables if wanted.groups or wanted.is_bare else ():
-        table = gateway.catalog.table(*one.key)
-        if table is not None and (table.foreign_keys or keys_to(gateway.catalog, table)):
-            raise held_by_key(table, "requires it to stay ON ALL NODES")
-        if table is not None and table.unique_keys:
+    """Raise NotSupportedError if tables would lose keys that duckraft keeps: these do not move with groups."""
+    for one in wanted.tables:
+        table = gateway.catalog.listed_table(*one.key)
+        if table is None or not (wanted.groups or wanted.is_bare or table.is_distributed):
+            continue
+        if table.foreign_keys or keys_to(gateway.catalog, table):
+            raise held_by_key(table, f"requires it to stay {'in its groups' if table.is_distributed else 'ON ALL NODES'}")
+        if table.unique_keys:
             raise NotSupportedError(
                 f'cannot reshard table "{table.name}": unique key "{table.unique_keys[0].name}" cannot be '
                 "enforced in the new layout",

@@ -144,7 +144,7 @@ def _with_rows(
                 return None
             keys.update(found.values())
             missing.update((unique, value) for value in values if value not in found)
-        narrow = replace(target, keys=tuple(sorted(keys | locked, key=lock_order)))
+        narrow = replace(target, keys=tuple(sorted(keys | locked, key=lock_order)), is_narrowed=True)
         if rows_with(target.table, narrow.keys or ()) is None:
             return None
         # Until rows are locked, or values that none has, others may give these to other rows: so it looks again.

@@ -194,6 +194,7 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
         return False
     for group in groups:
         enter(context, sessions, transaction, group)
+        sessions.open(group)  # Now: passing on a variable needs the connection that will run the query.
     return True
 
 

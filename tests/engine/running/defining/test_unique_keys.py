@@ -34,7 +34,7 @@ def database(database_with) -> Database:
 
 
 def kept(database: Database) -> list[str]:
-    return [key.name for key in database.catalog.table("main", "t").unique_keys]
+    return [key.name for key in database.catalog.listed_table("main", "t").unique_keys]
 
 
 @pytest.mark.parametrize(

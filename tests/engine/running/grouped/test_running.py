@@ -133,17 +133,14 @@ def test_one_group_that_refuses_undoes_all(session: Session, groups: dict[str, D
     [
         "UPDATE t SET v = a FROM shown WHERE a = id",
         "UPDATE t SET v = (SELECT max(a) FROM shown WHERE a < t.id)",
-        "INSERT INTO t (id, v) VALUES (5, 1) ON CONFLICT DO UPDATE SET id = 6",
+        "INSERT INTO t (id, v) VALUES (5, 1) ON CONFLICT DO UPDATE SET id = 6000",
     ],
 )
-def test_what_cannot_be_done_is_refused_and_changes_nothing(
-    session: Session, groups: dict[str, Database], sql: str
-) -> None:
-    session.execute("CREATE VIEW shown AS SELECT 1 AS a")
-    before = counts(groups)
-    with pytest.raises(NotSupportedError):
-        session.execute(sql)
-    assert counts(groups) == before
+def test_what_no_group_can_do_alone_is_computed_at_the_coordinator(session: Session, plain, sql: str) -> None:
+    for one in ("CREATE VIEW shown AS SELECT 1 AS a", sql):
+        session.execute(one)
+        plain.execute(one)
+    assert session.execute("FROM t ORDER BY id").fetchall() == plain.execute("FROM t ORDER BY id").fetchall()
 
 
 @pytest.mark.parametrize(

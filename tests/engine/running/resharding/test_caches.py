@@ -8,7 +8,7 @@ import threading
 
 import pytest
 
-from duckraft.engine.running.grouped.changes import inserting
+from duckraft.engine.running.changing import insert
 from duckraft.engine.running.grouped.queries import reading
 from tests.engine.running.resharding.support import RANGES, check_placed, filled, rows
 
@@ -32,7 +32,7 @@ def switched_before(monkeypatch, module, name, session, sql) -> None:
 def test_an_insert_that_is_overtaken_teaches_no_others_the_old_groups(home, monkeypatch):
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
     moving = "ALTER TABLE t ON GROUPS (north, west)"
-    switched_before(monkeypatch, inserting, "only_group", home.session(), moving)
+    switched_before(monkeypatch, insert, "values_shard", home.session(), moving)
     for key in range(1000, 1020):
         session.execute("INSERT INTO t VALUES (?, 0, '')", [key])
     assert rows(session, "SELECT count(*) FROM t") == [(1020,)]

@@ -63,6 +63,20 @@ def session(database_with: Callable[..., Database]) -> Session:
         ("(SELECT twice(id) FROM t WHERE id = 1)", "UPDATE t SET v = (SELECT twice(sum(v)) FROM p)"),
         ("(SELECT count(DISTINCT v) FROM t)", "UPDATE t SET v = (SELECT random() * 1e9 FROM copied)"),
         ("(SELECT count(DISTINCT s) FROM t)", "MERGE INTO t USING p USING (id) WHEN MATCHED THEN UPDATE SET s = now()"),
+        ("t", f"MERGE INTO t USING p ON t.id = p.id + 4 OR t.v = p.v {OR_INSERT} (p.id, 0, '')"),
+        ("letters", f"MERGE INTO letters USING p ON k = c {OR_INSERT} (c, 0)"),
+        ("texts", f"MERGE INTO texts USING p ON k = id {OR_INSERT} (id, 0)"),
+        ("t", "MERGE INTO t USING p ON t.id = p.id WHEN MATCHED THEN UPDATE SET id = p.v"),
+        ("t", "WITH texts AS (FROM p) MERGE INTO t USING p USING (id)"
+         " WHEN MATCHED THEN UPDATE SET v = (SELECT max(v) FROM texts WHERE texts.v > t.id)"),
+        ("t", "UPDATE t SET v = twice(id) RETURNING twice(v)"),
+        ("(SELECT count(DISTINCT v) FROM t)", "UPDATE t SET v = nextval('numbers')"),
+        ("t", "CREATE TEMP MACRO abs(x) AS 42; UPDATE t SET v = abs(id) WHERE id = 1"),
+        ("t", "CREATE TEMP TABLE copied AS SELECT 1 id, 9 v; UPDATE t SET v = c.v FROM copied c WHERE c.id = t.id"),
+        ("here", "UPDATE here SET v = q.v FROM p AS q WHERE q.id = here.id + 5"),
+        ("here", "DELETE FROM here WHERE EXISTS (FROM p WHERE p.id = here.id + 5)"),
+        ("t", "UPDATE here SET v = 3; INSERT INTO t SELECT id + 8, v, '' FROM here"),
+        ("t", "UPDATE here SET v = id; UPDATE t SET v = here.v FROM here WHERE here.id = t.id + 1"),
     ],
 )  # fmt: skip
 def test_the_rows_are_those_of_one_duckdb(session: Session, table: str, script: str) -> None:
@@ -79,18 +93,7 @@ def test_the_rows_are_those_of_one_duckdb(session: Session, table: str, script: 
 @pytest.mark.parametrize(
     "script",
     [
-        f"MERGE INTO t USING p ON t.id = p.id OR t.v = p.v {OR_INSERT} (p.id, 0, '')",
-        f"MERGE INTO letters USING p ON k = c {OR_INSERT} (c, 0)",
-        f"MERGE INTO texts USING p ON k = id {OR_INSERT} (id, 0)",
-        "MERGE INTO t USING p ON t.v = p.v WHEN MATCHED THEN UPDATE SET id = p.id",
-        "MERGE INTO copied USING p USING (id) WHEN MATCHED THEN UPDATE SET v = random() * 1e9",
-        "WITH texts AS (FROM p) MERGE INTO t USING p USING (id)"
-        " WHEN MATCHED THEN UPDATE SET v = (SELECT max(v) FROM texts WHERE texts.v > t.id)",
         "ALTER TABLE copied ALTER v TYPE DOUBLE USING random()",
-        "UPDATE t SET v = twice(id)",
-        "UPDATE t SET v = nextval('numbers')",
-        "CREATE TEMP MACRO abs(x) AS 42; UPDATE t SET v = abs(id) WHERE id = 1",
-        "CREATE TEMP TABLE copied AS SELECT 1 AS id, 9 AS v; UPDATE t SET v = c.v FROM copied c WHERE c.id = t.id",
         "CREATE TEMP TABLE texts (k INT); TRUNCATE texts, t",
     ],
 )

@@ -22,24 +22,10 @@ def session(home: Database) -> Session:
     return session
 
 
-def test_a_change_that_uses_the_default_in_each_group_is_refused(session: Session) -> None:
-    before = rows(session, "FROM copied")
-    for sql in (
-        "UPDATE copied SET n = 1, V = DEFAULT",
-        "INSERT OR REPLACE INTO copied (id) VALUES (2)",
-        "INSERT OR REPLACE INTO copied BY NAME SELECT 2 AS id",
-        "INSERT OR REPLACE INTO copied BY NAME FROM (VALUES (2)) s(id)",
-        "INSERT INTO copied VALUES (1, 1, 1) ON CONFLICT DO UPDATE SET v = DEFAULT",
-        f"{MERGE} (id) VALUES (s.id)",
-        f"{MERGE} VALUES (s.id, 0, DEFAULT)",
-        f"{MERGE} BY NAME",
-        f"{MERGE} DEFAULT VALUES",
-    ):
-        assert error_of(session, sql).sqlstate == "0A000", sql
-    assert rows(session, "FROM copied") == before
 
 
-def test_other_changes_leave_equal_copies(session: Session, groups: dict[str, Database]) -> None:
+
+def test_writes_leave_equal_copies(session: Session, groups: dict[str, Database]) -> None:
     for sql in (
         "UPDATE copied SET n = DEFAULT",
         f"{MERGE} (id, v) VALUES (s.id, 0.5)",
@@ -47,8 +33,17 @@ def test_other_changes_leave_equal_copies(session: Session, groups: dict[str, Da
         "INSERT OR REPLACE INTO copied VALUES (4, 0, DEFAULT)",
         "INSERT INTO copied (id) VALUES (5) ON CONFLICT DO NOTHING",
         "INSERT INTO copied (id) VALUES (5) ON CONFLICT DO UPDATE SET v = epoch_us(now())",
+        "UPDATE copied SET n = 1, V = DEFAULT",
+        "INSERT OR REPLACE INTO copied (id) VALUES (6)",
+        "INSERT OR REPLACE INTO copied BY NAME SELECT 7 AS id",
+        "INSERT INTO copied VALUES (1, 1, 1) ON CONFLICT DO UPDATE SET v = DEFAULT",
+        "DELETE FROM copied WHERE id = 2",
+        f"{MERGE} (id) VALUES (8)",
+        f"{MERGE} VALUES (9, 0, DEFAULT)",
+        f"{MERGE} BY NAME",
+        "ALTER TABLE copied ADD COLUMN w DOUBLE DEFAULT random()",
     ):
         session.execute(sql)
-    first, *others = (rows(group.session(), "FROM copied ORDER BY id") for group in groups.values())
-    assert len(first) == 5
-    assert others == [first, first]
+        first, *others = (rows(group.session(), "FROM copied ORDER BY id") for group in groups.values())
+        assert others == [first, first], sql
+    assert len(first) == 9

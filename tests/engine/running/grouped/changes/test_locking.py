@@ -49,8 +49,6 @@ def test_rows_that_are_locked_wait_for_the_end(
 def test_what_cannot_be_locked_is_refused(session: Session) -> None:
     with pytest.raises(ProgrammingError, match="transaction blocks"):
         session.execute("LOCK TABLE t")
-    with pytest.raises(NotSupportedError, match="a single replication group"):
-        session.execute("SELECT id FROM t FOR UPDATE SKIP LOCKED")
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""MERGE over groups does what it does in one DuckDB, or is refused."""
+"""MERGE over groups does what it does in one DuckDB."""
 
 from __future__ import annotations
 
@@ -18,6 +18,8 @@ UPSERT = "WHEN MATCHED THEN UPDATE SET v = n.v WHEN NOT MATCHED THEN INSERT"
     [
         f"MERGE INTO t USING {SOURCE} ON t.id = n.id {UPSERT} (id, v) VALUES (n.id, n.v)",
         f"MERGE INTO t AS x USING {SOURCE} ON n.id = x.id AND n.v < 9 {UPSERT} (s, id) VALUES ('a', n.id)",
+        f"MERGE INTO t USING {SOURCE} ON t.id = n.id {UPSERT} (id) VALUES (n.id + 1)",
+        f"MERGE INTO t USING {SOURCE} ON t.id = n.id WHEN MATCHED THEN UPDATE SET id = n.id + 5000",
         f"MERGE INTO t USING {SOURCE} USING (id) {UPSERT} BY NAME",
         f"MERGE INTO t USING {SOURCE} ON (t.id = n.id) WHEN MATCHED AND n.v = 1 THEN DELETE",
         f"MERGE INTO t USING {SOURCE} ON t.id = n.id WHEN NOT MATCHED BY SOURCE THEN DELETE",
@@ -33,16 +35,4 @@ def test_rows_meet_their_partners(session: Session, plain: duckdb.DuckDBPyConnec
     assert session.execute(query).fetchall() == plain.execute(query).fetchall()
 
 
-@pytest.mark.quick_cases(1)
-@pytest.mark.parametrize(
-    "sql",
-    [
-        f"MERGE INTO t USING {SOURCE} ON t.v = n.v {UPSERT} (id) VALUES (n.id)",
-        f"MERGE INTO t USING {SOURCE} ON t.id = n.id {UPSERT} (id) VALUES (n.id + 1)",
-        f"MERGE INTO t USING {SOURCE} ON t.id = n.id WHEN MATCHED THEN UPDATE SET id = 5",
-    ],
-)
-def test_rows_that_would_go_elsewhere_are_refused(session: Session, sql: str) -> None:
-    with pytest.raises(NotSupportedError):
-        session.execute(sql)
-    assert session.execute("SELECT count(*), sum(id) FROM t").fetchall() == [(1000, 499_500)]
+
