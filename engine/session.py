@@ -28,10 +28,10 @@ from .results.opening import Always, WantsArrow
 from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
 from .running import dispatch
-from .running.changing import borrowing, temporary
-from .running.changing.handing_in import handed_in
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
+from .running.dml import borrowing, temporary
+from .running.dml.handing_in import handed_in
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
 from .running.permitting import permission

@@ -33,7 +33,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/gateway/test_every_setting.py",
     "tests/engine/pg_catalog/test_clients.py",
     "tests/engine/pg_catalog/test_relations.py",
-    "tests/engine/running/changing/test_moving_rows.py",
+    "tests/engine/running/dml/test_moving_rows.py",
     "tests/engine/running/files/test_files.py",
     "tests/engine/running/resharding/test_crashes.py",
     "tests/engine/running/resharding/test_caches.py",

@@ -2,7 +2,7 @@
 
 Promises: they follow from a catalog and nothing else. One whose table is gone, or something that its body needs, is no
 trigger any more, though a crash may have left its definition.
-Leaves to others: making and dropping them (`running/defining/triggers.py`), firing them (`running/changing/firing.py`).
+Leaves to others: making and dropping them (`running/defining/triggers.py`), firing them (`running/dml/triggers.py`).
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ Each replication group has its own lock table. A check locks its values in the g
 that it will read, all before it reads. A lock in a written group lasts until the write is visible there, even across a
 failover, so it does not matter when the others end, and any node can coordinate.
 Promises: what is committed has no duplicate and no orphan, at any isolation level.
-Leaves to others: which values a statement has changed (`running/changing/keys/`), when checks run
+Leaves to others: which values a statement has changed (`running/dml/keys/`), when checks run
 (`connections/key_checking.py`).
 """
 

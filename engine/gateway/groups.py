@@ -2,7 +2,7 @@
 
 Each group has a duckraft database of its own, kept by a cluster of its own. To the database that is sharded over them,
 a group is one large shard.
-Leaves to others: running the groups (`duckraft.proxy.node`), what is sent there (`running/grouped`).
+Leaves to others: running the groups (`duckraft.proxy.node`), what is sent there (`running/distributed`).
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class GroupSession(PrimarySession, Protocol):
     def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
         """Run a query, and keep its rows there until the next offer, or the end of the transaction.
 
-        is_dealt: as `running/grouped/queries/offering.py` has it. Raises errors.Error.
+        is_dealt: as `running/distributed/queries/offering.py` has it. Raises errors.Error.
         """
         ...
 

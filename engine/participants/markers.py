@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from ..gateway.gateway import Gateway
     from ..gateway.sessions import Client
 
 REQUEST = "CALL duckraft_participant(?)"
@@ -20,6 +21,7 @@ LOCKED = " /* rows locked */"
 """After the first word of DML: the transaction holds the locks of all rows that it writes."""
 
 
-def is_coordinator(client: Client) -> bool:
-    """Whether a session may use these. Groups know no roles, and treat a coordinator like an embedded program."""
-    return client.protocol == "embedded" and not client.identity
+def is_coordinator(gateway: Gateway, client: Client) -> bool:
+    """Whether a session may use these: that of a node in a group, which has neither roles nor groups of its own."""
+    is_trusted = bool(client.node) or client.protocol == "embedded"
+    return is_trusted and not client.identity and gateway.groups is None

@@ -3,7 +3,8 @@
 A row's number is DuckDB's on its shard, plus `SHARD_STEP` for each shard before it. Numbers without gaps would be
 nearer to those of one DuckDB, but every insert would give them to other rows than those of which they were read.
 Promises: `*` has no more columns than before. The table that a change is about is left as it is written.
-Leaves to others: where the rows of a shard are read from, and the numbers of that table (`running/changing/across.py`).
+Leaves to others: where the rows of a shard are read from, and the numbers of that table
+(`running/dml/computed_rows.py`).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Promises: a few megabytes are in memory, the rest in a file without a name. Any number of threads may read a part at the
 same time, each at its own pace.
-Leaves to others: who fetches which part (`running/grouped/queries/moved_rows.py`), and how
+Leaves to others: who fetches which part (`running/distributed/queries/moved_rows.py`), and how
 (`duckraft.proxy.node.exchange`).
 """
 

@@ -36,9 +36,9 @@ if TYPE_CHECKING:
     from ..transactions.transaction import Transaction
     from ..types import Parameters
     from .configuring.kept import Value
+    from .distributed.connections.sessions import GroupSessions
     from .forwarding.at_primary import AtPrimary
     from .forwarding.read_consistency import ReadConsistency
-    from .grouped.connections.sessions import GroupSessions
     from .prepared import Prepared
 
 

@@ -32,8 +32,8 @@ from ..sql.within import as_queries, changes_within, with_common
 from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Column
-from .changing.keys.binding import bindable
 from .context import Context
+from .dml.keys.binding import bindable
 from .locks import TOKEN
 from .permitting import permission
 from .prepared import shard_of_target

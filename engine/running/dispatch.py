@@ -25,10 +25,10 @@ from ..system_tables.filling import system_tables_in
 from ..system_tables.protection import check_target
 from ..types import Parameters
 from . import administering, explaining, fencing, local, locks, settings, switches, truncating, uncommitted
-from .changing import changes, listed_rows, small_writes, temporary
 from .configuring import dependencies, on_commit, paths
 from .context import Context
 from .defining import definitions
+from .dml import changes, listed_rows, small_writes, temporary
 from .permitting import permission
 from .reading import fragments, queries
 from .reading.own_rows import seeing_own
@@ -87,7 +87,7 @@ def _subscribe(context: Context, statement: Statement, parameters: Parameters) -
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
     if context.gateway.groups is None and not context.gateway.catalog.grouped:
         return definitions.define(context, statement, parameters)
-    from .grouped.definitions.tables import create  # Late: few databases have groups.
+    from .distributed.definitions.tables import create  # Late: few databases have groups.
 
     return create(context, statement, parameters)
 
@@ -202,7 +202,7 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
         if isinstance(error, IntegrityError) and error.violated is None:
             _tell_violated(context, statement.written, error)
         if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
-            from .grouped.names.missing import tell_missing  # Late: few databases have groups.
+            from .distributed.names.missing import tell_missing  # Late: few databases have groups.
 
             tell_missing(context, statement, error)
         if isinstance(error, RecursionError):
@@ -272,7 +272,7 @@ def _settle_moment(context: Context, statement: Statement) -> None:
     if _sees_nothing(statement):
         return
     if gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
-        from .grouped.transactions.ending import before_statement
+        from .distributed.transactions.ending import before_statement
 
         before_statement(context, transaction, statement)
     else:
@@ -283,7 +283,7 @@ def _fail(context: Context, error: BaseException) -> None:
     """A statement has failed, and with it the transaction that is open."""
     context.connections.transactions.fail(error)
     if context.group_sessions is not None:
-        from .grouped.transactions.ending import after_failure
+        from .distributed.transactions.ending import after_failure
 
         after_failure(context)
 
@@ -295,7 +295,7 @@ def _run_in_cluster(
 
     try:
         if context.gateway.catalog.grouped or context.group_sessions is not None:
-            from .grouped.handover import hand_over_for  # Late: few databases have groups.
+            from .distributed.handover import hand_over_for  # Late: few databases have groups.
 
             hand_over_for(context, cluster, statement)
         return forwarding.run(context, cluster, statement, parameters, _run_here)
@@ -320,7 +320,7 @@ def _is_for_groups(context: Context, statement: Statement) -> bool:
     """Whether it is about tables over groups, to which each node has its own way."""
     if not context.gateway.catalog.grouped and context.group_sessions is None:
         return False
-    from .grouped.routing import is_for_groups
+    from .distributed.routing import is_for_groups
 
     return is_for_groups(context, statement)
 
@@ -358,12 +358,12 @@ def _run_checked(context: Context, statement: Statement, parameters: Parameters)
 def _answer_node(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Carry out a request of another node; None if the client is none."""
     match parameters:
-        case [bytes() as request] if sql == REQUEST and is_coordinator(context.client):
+        case [bytes() as request] if sql == REQUEST and is_coordinator(context.gateway, context.client):
             from ..participants.requests import answer  # Late: few databases are groups.
 
             return answer(context.gateway, context.connections, request)
         case [bytes() as request] if sql == HANDOVER and context.client.node:
-            from .grouped.handover import take_over
+            from .distributed.handover import take_over
 
             return take_over(context, request)
     return None
@@ -401,7 +401,7 @@ def _run_with_groups(
     parameters: Parameters,
 ) -> Result:
     if context.gateway.groups is not None or context.gateway.catalog.grouped:
-        from .grouped.running import run as run_over_groups  # Late: few databases have groups.
+        from .distributed.coordinator import run as run_over_groups  # Late: few databases have groups.
 
         if (result := run_over_groups(context, statement, parameters, run_here)) is not None:
             return result

@@ -212,8 +212,8 @@ def _explain_change(
     from ..gateway.recording import CHANGE, recording
     from ..planner.costs import Costs
     from ..planner.explain import explain_change, values_of_change
-    from .changing import dml
-    from .changing.changes import change
+    from .dml import dml
+    from .dml.changes import change
     from .truncating import truncate
 
     start = time.perf_counter()
@@ -273,7 +273,7 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
         check_binds(context, body, statement.body_start, parameters)
         routes = list(plan_anew(context, body, parameters).routes)
     else:
-        from .changing import dml
+        from .dml import dml
 
         with part_of_statement(statement.body_start):
             routes = dml.routes_of_change(context.gateway, context.connections, inner, parameters)

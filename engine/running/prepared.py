@@ -25,8 +25,8 @@ from ..sql.within import as_queries
 from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Parameters, quote_string
-from .changing.keys.binding import bindable
 from .context import Context
+from .dml.keys.binding import bindable
 from .reading.row_numbers import with_rowids
 
 VARIABLE = "duckraft_prepared"

@@ -40,8 +40,8 @@ from ..transactions.prepared import Owner
 from ..transactions.transaction import State, Transaction
 from ..types import Column, Parameters
 from . import settings
-from .changing.temporary import note_temporaries
 from .context import Context
+from .dml.temporary import note_temporaries
 from .reading.fragments import is_planned
 
 _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}

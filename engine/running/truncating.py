@@ -14,16 +14,16 @@ from ..sql.several import restarts_identity
 from ..sql.statement import Statement
 from ..sql.words import Words
 from ..types import Parameters, quote_identifier
-from .changing import changes
 from .context import Context
 from .defining.definitions import changing_definitions
+from .dml import changes
 
 
 def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run it. In a transaction the sequences begin anew for its next statement, and ROLLBACK undoes that."""
     if not restarts_identity(statement.text):
         return changes.change(context, statement, parameters)
-    from .changing.dml import truncated_tables  # Late: it needs the planner.
+    from .dml.dml import truncated_tables  # Late: it needs the planner.
 
     gateway = context.gateway
     tables = truncated_tables(gateway, statement.text)

@@ -5,7 +5,7 @@ that are certain to fit wait here, as long as nobody reads the shard. Other sing
 as only DuckDB knows what they do; what waits of them is the COMMIT.
 Promises: no row comes in whose key may be taken. Whoever has called `flush` finds all in DuckDB that was acknowledged
 before, in the order of the log. A flush that fails loses nothing: the next one tries again.
-Leaves to others: which rows are plain (`running/changing/plain_rows.py`), the log, locks, when to flush (`store.py`).
+Leaves to others: which rows are plain (`running/dml/plain_rows.py`), the log, locks, when to flush (`store.py`).
 """
 
 from __future__ import annotations

@@ -201,7 +201,7 @@ class ClientState:
             or self.session.context.gateway.groups is None
         ):
             return False
-        from duckraft.engine.running.grouped.routing import defines_over_groups  # Late: few have groups.
+        from duckraft.engine.running.distributed.routing import defines_over_groups  # Late: few have groups.
 
         with suppress(Error):  # Running it says what is wrong.
             return defines_over_groups(self.session.context, Statement(sql))

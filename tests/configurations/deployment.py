@@ -15,8 +15,8 @@ from enum import StrEnum
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.running.changing import dealt
-from duckraft.engine.running.grouped.remote import RoundRobin
+from duckraft.engine.running.distributed.remote import RoundRobin
+from duckraft.engine.running.dml import dealt
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier

@@ -15,7 +15,7 @@ from duckraft.engine.gateway.access_control import EMBEDDED
 from duckraft.engine.gateway.groups import GroupState
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.context import Context
-from duckraft.engine.running.grouped.definitions import placing
+from duckraft.engine.running.distributed.definitions import placing
 from duckraft.engine.sql.clauses import CreateTable
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.node.groups.settling import Settling

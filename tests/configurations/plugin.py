@@ -18,7 +18,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.running.grouped.definitions import tables
+from duckraft.engine.running.distributed.definitions import tables
 from duckraft.engine.session import Session
 
 from .deployment import Configuration, Deployment, Fill

@@ -28,12 +28,12 @@ from duckraft.engine.catalog.store import (
     FORMAT_WITH_TASKS,
 )
 from duckraft.engine.database import Database
-from duckraft.engine.running.grouped.connections.sessions import sessions_of
-from duckraft.engine.running.grouped.transactions.committing import settle_group
+from duckraft.engine.running.distributed.connections.sessions import sessions_of
+from duckraft.engine.running.distributed.transactions.committing import settle_group
 from duckraft.engine.session import Session
 from tests.cluster.processes import Cluster
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 
 
 def unpack(name: str, folder: Path) -> None:

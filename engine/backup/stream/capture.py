@@ -17,7 +17,7 @@ from ...archive.changes import Commit
 from ...catalog.model import Table
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
-from ...running.changing.columns import insertable_columns
+from ...running.dml.columns import insertable_columns
 from ...shards.definitions import unique_keys
 from ...shards.names import table_on, use_shard
 from ...sql.fingerprint import number_parameters

@@ -3,7 +3,7 @@
 DuckDB takes as long for one row as for hundreds. So the rows of a loop inside BEGIN wait here for another kind of
 statement, or for COMMIT. That leaves them to the logs if the transaction has changed nothing else.
 Promises: a row waits only if its table takes it for certain: an error comes with the statement that causes it.
-Leaves to others: which rows are plain (`running/changing/plain_rows.py`), and who brings them: whoever runs a statement
+Leaves to others: which rows are plain (`running/dml/plain_rows.py`), and who brings them: whoever runs a statement
 that is no such insert (`running/dispatch.py`).
 """
 

@@ -19,8 +19,8 @@ from ...sql.several import one_by_one
 from ...sql.statement import Statement
 from ...sql.target import name_of_target, start_of_target
 from ...types import quote_identifier
-from ..changing.trying import as_one
 from ..context import Context
+from ..dml.trying import as_one
 from . import kept
 
 _SETTINGS = {

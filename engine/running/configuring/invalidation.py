@@ -11,8 +11,8 @@ from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
 from ...sql.classify import StatementKind
 from ...sql.statement import Statement
-from ..changing.trying import trying
 from ..context import Context
+from ..dml.trying import trying
 from .kept import CURRENT_POLICY, DEFAULT_POLICY
 
 _FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"

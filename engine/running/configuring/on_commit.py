@@ -16,8 +16,8 @@ from ...sql.on_commit import DELETE_ROWS, DROP, cut_on_commit
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier
-from ..changing.temporary import note_temporaries
 from ..context import Context
+from ..dml.temporary import note_temporaries
 
 _STATEMENTS: dict[tuple[str, ...], str] = {DELETE_ROWS: "DELETE FROM", DROP: "DROP TABLE"}
 

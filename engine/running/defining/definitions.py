@@ -16,8 +16,8 @@ from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...system_tables.filling import fill_system_tables
 from ...types import Parameters
-from ..changing.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
 from ..context import Context
+from ..dml.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
 from ..reading.own_rows import seeing_own
 from ..reading.row_numbers import created_with_rowids
 

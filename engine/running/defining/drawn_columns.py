@@ -17,11 +17,11 @@ from ...sql.names import name_at
 from ...sql.sequences import draws
 from ...sql.statement import Statement
 from ...sql.target import start_of_target
-from ..changing import changes
-from ..changing.steps import one_transaction
-from ..changing.temporary import is_about_temporary
-from ..changing.unsteady import unsteady_call
 from ..context import Context
+from ..dml import changes
+from ..dml.steps import one_transaction
+from ..dml.temporary import is_about_temporary
+from ..dml.unsteady import unsteady_call
 
 _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENCES", "CONSTRAINT", "COLLATE"})
 

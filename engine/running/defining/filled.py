@@ -22,9 +22,9 @@ from ...storage.operations import Operation
 from ...storage.rows import ROWS_NAME
 from ...storage.settings import Settings
 from ...types import quote_identifier
-from ..changing.columns import insertable_columns
-from ..changing.identity import Identity, identity_of, matched, old_name
-from ..changing.unsteady import unsteady_call
+from ..dml.columns import insertable_columns
+from ..dml.identity import Identity, identity_of, matched, old_name
+from ..dml.unsteady import unsteady_call
 
 _VALUE = '"duckraft value"'
 _BEFORE_NAME = frozenset({"COLUMN", "IF", "NOT", "EXISTS"})

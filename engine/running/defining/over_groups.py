@@ -1,6 +1,6 @@
 """What the catalog says of a table over groups whose name another table wants, or that is dropped.
 
-Leaves to others: what the groups do about it (`running/grouped`).
+Leaves to others: what the groups do about it (`running/distributed`).
 """
 
 from __future__ import annotations

@@ -27,8 +27,8 @@ from ...sql.lexer import Lexeme, significant
 from ...sql.names import folded
 from ...sql.sequences import on_shards
 from ...types import quote_identifier, quote_string
-from ..changing.columns import insertable_columns
-from ..changing.unsteady import unsteady_call
+from ..dml.columns import insertable_columns
+from ..dml.unsteady import unsteady_call
 from .added_unique import item_added
 
 _REFUSED = re.compile(

@@ -2,7 +2,7 @@
 
 Promises: a sequence from which a table draws, or that a table owns, is not dropped before it.
 Leaves to others: how far a sequence has come (`gateway/sequence_blocks.py`), defaults that draw from one
-(`running/changing/insert.py`).
+(`running/dml/insert.py`).
 """
 
 from __future__ import annotations

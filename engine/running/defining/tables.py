@@ -41,8 +41,8 @@ from ...sql.sequences import on_shards
 from ...storage import duck
 from ...storage.rows import Rows
 from ...types import Parameters, quote_identifier
-from ..changing.job import Load
-from ..changing.load import load
+from ..dml.job import Load
+from ..dml.load import load
 from ..reading.memory import room_for
 from .constraint_names import some_names
 from .declaring import copied_columns, with_declared

@@ -3,7 +3,7 @@
 DuckDB judges a new trigger, on the outline of the database with the triggers that are there, and tells what its body
 needs. No shard has it, so nothing that runs a log again can fire it.
 Promises: what a body needs is not dropped, replaced or renamed, but by CASCADE, which takes the trigger along.
-Leaves to others: firing them (`changing/firing.py`). Those of temporary and attached tables are DuckDB's own.
+Leaves to others: firing them (`dml/triggers.py`). Those of temporary and attached tables are DuckDB's own.
 """
 
 from __future__ import annotations

@@ -34,8 +34,8 @@ from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...storage import duck, interruption
 from ...types import quote_identifier, quote_string
-from ..changing.trying import as_one, trying
 from ..context import Context
+from ..dml.trying import as_one, trying
 
 SCHEMA, LOAD, EXACT = "schema.sql", "load.sql", "exact.duckdb"
 EXACT_MARK = "/* duckraft: as in exact.duckdb */"

@@ -25,9 +25,9 @@ from ...sql.sequences import draws
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...system_tables.filling import system_tables_in
-from ..changing.changes import has_changes_within
-from ..changing.temporary import is_about_temporary
 from ..defining.objects import is_elsewhere
+from ..dml.changes import has_changes_within
+from ..dml.temporary import is_about_temporary
 
 if TYPE_CHECKING:
     from ..context import Context

@@ -19,10 +19,11 @@ from functools import partial
 
 from ...access.hashing import with_verifiers
 from ...catalog.uncommitted import changed_over_groups
-from ...errors import NotSupportedError, OperationalError
+from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.cluster import Cluster
 from ...gateway.consistency import Consistency
 from ...gateway.own_settings import reading_own
+from ...participants.markers import HANDOVER, REQUEST
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
 from ...sql.advisory import AdvisoryAction, Scope, parse_advisory
@@ -55,8 +56,8 @@ from ...system_tables.filling import fill_system_tables
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from .. import locks, prepared
-from ..changing.handing_in import handed_in
 from ..context import Context
+from ..dml.handing_in import handed_in
 from ..files.reading_files import reading_files
 from ..holding import TURN_S, held, is_refusal, refusal
 from ..permitting import permission
@@ -348,6 +349,8 @@ def _run_there(
     """
     sql = statement.text
     at_primary, transaction = context.at_primary, context.connections.transactions.explicit
+    if sql in (REQUEST, HANDOVER):  # The primary would take it for this node's own.
+        raise ProgrammingError("only nodes can call this function", sqlstate="42501")
     if statement.kind is StatementKind.ACCESS:
         sql = with_verifiers(sql)
     if statement.kind is StatementKind.LOCK:

@@ -23,12 +23,12 @@ from ...sql.lexer import significant
 from ...sql.statement import Statement
 from ...storage import interruption
 from ...types import Column, Parameters
-from ..changing import temporary
+from ..distributed.connections.home import takes_part
+from ..distributed.names.naming import named
+from ..distributed.names.own_types import written_out
+from ..distributed.names.views import with_all_views
+from ..dml import temporary
 from ..forwarding import forwarding
-from ..grouped.connections.home import takes_part
-from ..grouped.names.naming import named
-from ..grouped.names.own_types import written_out
-from ..grouped.names.views import with_all_views
 from ..permitting import permission
 from . import registry
 from .addresses import addresses

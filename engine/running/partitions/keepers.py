@@ -21,11 +21,11 @@ from ...lazy import dataclass
 from ...sql.partitions import Verb, statement_of
 from ...storage import interruption
 from ...types import Parameters
+from ..distributed.connections.at_once import at_once
+from ..distributed.connections.sessions import GroupSessions, sessions_of
+from ..distributed.transactions.moments import at_one_moment
 from ..forwarding.at_primary import labelled
 from ..forwarding.repeated_settings import settings, statement
-from ..grouped.connections.at_once import at_once
-from ..grouped.connections.sessions import GroupSessions, sessions_of
-from ..grouped.transactions.moments import at_one_moment
 from ..holding import is_refusal
 from . import registry, snapshots
 

@@ -18,7 +18,7 @@ from ...results.result import Result
 from ...sql.partitions import Verb, statement_of
 from ...storage.row_files import RowFiles, closed
 from ...types import Column
-from ..grouped.connections.sessions import sessions_of
+from ..distributed.connections.sessions import sessions_of
 from . import registry
 from .snapshots import Snapshots, passed_on
 

@@ -29,9 +29,9 @@ from ...sql.target import name_of_target
 from ...storage.row_files import RowFiles, closed
 from ...storage.rows import HANDED_IN
 from ...types import Column, quote_identifier
-from ..changing.handing_in import handed_in
+from ..distributed.names.naming import find
+from ..dml.handing_in import handed_in
 from ..forwarding import forwarding
-from ..grouped.names.naming import find
 from ..permitting import permission
 from ..transactions import own_transaction
 from . import registry

@@ -28,6 +28,7 @@ from ...access.roles import RELATION, Object
 from ...errors import ProgrammingError
 from ...gateway.native import Native
 from ...gateway.own_settings import READER
+from ...participants.markers import NUMBERED
 from ...shards.binding import ROWS_PREFIX
 from ...sql.bodies import view_body
 from ...sql.lexer import significant
@@ -386,6 +387,12 @@ class Judge:
         return target is not None and target[1:] in self._gateway.catalog.tables
 
     def _check_table_function(self, name: str) -> None:
+        if (
+            quote_identifier(name) == NUMBERED
+            and self._gateway.groups is None
+            and not self._gateway.has_macro(name)
+        ):
+            return  # It is expanded for a coordinator, and unknown to DuckDB otherwise.
         if name not in self._native.tables and name not in READING_FILES:
             self._check_extension(name)
             return

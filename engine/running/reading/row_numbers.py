@@ -21,7 +21,7 @@ def with_rowids(context: Context, sql: str) -> str:
         return sql
     from ...planner.row_numbers import with_row_numbers  # Late: it needs the planner.
 
-    if NUMBERED in sql and is_coordinator(context.client):
+    if NUMBERED in sql and is_coordinator(context.gateway, context.client):
         return _expanded(context, sql)
     return with_row_numbers(sql, catalog, context.connections.transactions.numbered, context.temporaries)
 

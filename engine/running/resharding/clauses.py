@@ -19,8 +19,8 @@ from ...sharding.consistent import MAX_SHARDS
 from ...sql.clauses import CreateTable, ShardClause
 from ...sql.constraints import indexed_columns
 from ..defining import shape
-from ..grouped.definitions.placing import groups_for, parts_in
-from ..grouped.definitions.tables import PARTS
+from ..distributed.definitions.placing import groups_for, parts_in
+from ..distributed.definitions.tables import PARTS
 from . import layouts, parts, planning
 
 if TYPE_CHECKING:

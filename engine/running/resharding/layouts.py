@@ -15,8 +15,8 @@ from ...errors import NotSupportedError, ProgrammingError
 from ...groups.steps import HOME
 from ...system_tables.grouped import clause_of
 from ...types import quote_identifier
-from ..changing.targets import WriteTargets
 from ..defining.foreign_keys import keys_to
+from ..dml.targets import WriteTargets
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -67,7 +67,9 @@ def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
         if table is None or not (wanted.groups or wanted.is_bare or table.is_distributed):
             continue
         if table.foreign_keys or keys_to(gateway.catalog, table):
-            raise held_by_key(table, f"requires it to stay {'in its groups' if table.is_distributed else 'ON ALL NODES'}")
+            raise held_by_key(
+                table, f"requires it to stay {'in its groups' if table.is_distributed else 'ON ALL NODES'}"
+            )
         if table.unique_keys:
             raise NotSupportedError(
                 f'cannot reshard table "{table.name}": unique key "{table.unique_keys[0].name}" cannot be '

@@ -17,8 +17,8 @@ from ...catalog.resharding import Layout, Stage, Task, Trouble
 from ...errors import Error, NotSupportedError
 from ...groups.steps import HOME
 from ...types import quote_identifier
-from ..grouped.connections.asking import DECISIONS
-from ..grouped.names.own_types import written_out
+from ..distributed.connections.asking import DECISIONS
+from ..distributed.names.own_types import written_out
 from . import layouts, planning, tasks
 
 if TYPE_CHECKING:

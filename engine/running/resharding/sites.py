@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...groups.steps import HOME
 from ...storage.value_codec import read_value
-from ..grouped.connections.sessions import sessions_of
+from ..distributed.connections.sessions import sessions_of
 from .site.requests import STEP, Site, packed
 
 if TYPE_CHECKING:

@@ -17,9 +17,9 @@ from ...errors import Error, InternalError
 from ...groups.steps import HOME
 from ...resharding import rules, steps
 from ...types import quote_identifier
-from ..grouped.connections.asking import carry_out
-from ..grouped.connections.sessions import sessions_of
-from ..grouped.definitions.showing import made_by
+from ..distributed.connections.asking import carry_out
+from ..distributed.connections.sessions import sessions_of
+from ..distributed.definitions.showing import made_by
 from . import layouts, planning, tasks
 from .site import shadows
 from .site.requests import Site

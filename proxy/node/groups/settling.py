@@ -2,7 +2,7 @@
 
 The primary looks for prepared transactions, also in its own database, and finishes changes of definitions. All other
 nodes look less often, for groups that the primary does not reach: whoever is first settles one.
-Leaves to others: what their outcome is (`duckraft.engine.running.grouped`).
+Leaves to others: what their outcome is (`duckraft.engine.running.distributed`).
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from functools import partial
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.groups.steps import HOME
-from duckraft.engine.running.grouped.connections.home import is_primary
-from duckraft.engine.running.grouped.connections.sessions import groups_of, sessions_of
-from duckraft.engine.running.grouped.definitions.altering import finish
-from duckraft.engine.running.grouped.transactions.committing import forget_decisions, settle_group
-from duckraft.engine.running.grouped.transactions.deadlocks import end_deadlocks
+from duckraft.engine.running.distributed.connections.home import is_primary
+from duckraft.engine.running.distributed.connections.sessions import groups_of, sessions_of
+from duckraft.engine.running.distributed.definitions.altering import finish
+from duckraft.engine.running.distributed.transactions.committing import forget_decisions, settle_group
+from duckraft.engine.running.distributed.transactions.deadlocks import end_deadlocks
 
 from ..repeating import Repeating
 

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import DataError, Error, ProgrammingError
 from duckraft.engine.results.result import Result
-from duckraft.engine.running.changing.columns import insertable_columns
-from duckraft.engine.running.changing.plain_rows import PlainTargets
+from duckraft.engine.running.dml.columns import insertable_columns
+from duckraft.engine.running.dml.plain_rows import PlainTargets
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.storage.text_files.doubts import is_other_order, other_order

@@ -28,8 +28,8 @@ from duckraft.engine.catalog import store
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.planner import cache, explain
-from duckraft.engine.running.changing import dml, scatter
 from duckraft.engine.running.defining import ddl, recovery
+from duckraft.engine.running.dml import dml, scatter
 from duckraft.engine.storage import duck
 
 IMPORTED_BEFORE_FORKING = (ddl, dml, recovery, scatter, cache, explain, numpy, pyarrow)

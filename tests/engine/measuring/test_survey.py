@@ -14,7 +14,7 @@ from duckraft.engine.measuring.meter import Reading, encode
 from duckraft.engine.measuring.survey import survey
 from duckraft.engine.measuring.uses import Use
 from tests.engine.admin.fake_cluster import FakeCluster
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 
 pytestmark = pytest.mark.slow
 

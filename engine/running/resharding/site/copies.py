@@ -18,8 +18,8 @@ from ....storage.operations import Operation, apply
 from ....storage.rows import ROWS_NAME, Rows, arrow_carries, arrow_rows, rows_of, without_views
 from ....transactions.prepared import ON_MOST_NODES
 from ....types import quote_identifier
-from ...changing.job import SHARD
-from ...changing.scatter import scatter
+from ...dml.job import SHARD
+from ...dml.scatter import scatter
 from .routes import KEPT_PLACE, NO_PLACE, Leg, Route, outdated, placeless
 
 if TYPE_CHECKING:

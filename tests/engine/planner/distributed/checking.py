@@ -12,8 +12,8 @@ from unittest.mock import patch
 
 from duckraft.engine.planner.plan import Plan
 from duckraft.engine.planner.tier import Tier
-from duckraft.engine.running.grouped.queries.sampling import Samples
-from tests.engine.running.grouped.both import Both
+from duckraft.engine.running.distributed.queries.sampling import Samples
+from tests.engine.running.distributed.both import Both
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from tests.bench import comparison
 from tests.bench.dashboard.data import workload
 from tests.bench.deployment import Deployment
 from tests.engine.planner.distributed.checking import analyzed
-from tests.engine.running.grouped.both import Both, opened
+from tests.engine.running.distributed.both import Both, opened
 
 pytestmark = pytest.mark.slow
 

@@ -10,8 +10,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.planner.plan import MoveKind
 from tests.engine.planner.distributed import statements
 from tests.engine.planner.distributed.checking import check, estimated, misestimated
-from tests.engine.running.grouped.both import Both, opened
-from tests.engine.running.grouped.random_queries import Queries, fill
+from tests.engine.running.distributed.both import Both, opened
+from tests.engine.running.distributed.random_queries import Queries, fill
 
 pytestmark = pytest.mark.slow
 

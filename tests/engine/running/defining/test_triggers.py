@@ -12,7 +12,7 @@ from duckraft.engine.running.defining import triggers
 from duckraft.engine.session import Session
 from tests.differential.harness import Failure, Statement, ask_plain
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 
 pytestmark = pytest.mark.sql
 

@@ -15,7 +15,7 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.running.files import rows_of_groups
 from duckraft.engine.session import Session
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 
 pytestmark = pytest.mark.slow
 

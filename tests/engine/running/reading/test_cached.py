@@ -27,7 +27,7 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage.returning import texts
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.replication.in_process import Members
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 from tests.proxy.serving import serving
 
 pytestmark = pytest.mark.slow

@@ -11,7 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.results.opening import always
 from duckraft.engine.session import Session
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 
 pytestmark = pytest.mark.slow
 

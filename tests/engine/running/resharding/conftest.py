@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.running.resharding import mover, planning, runner
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 
 
 @pytest.fixture(autouse=True)

@@ -8,8 +8,8 @@ import threading
 
 import pytest
 
-from duckraft.engine.running.changing import insert
-from duckraft.engine.running.grouped.queries import reading
+from duckraft.engine.running.distributed.queries import reading
+from duckraft.engine.running.dml import insert
 from tests.engine.running.resharding.support import RANGES, check_placed, filled, rows
 
 pytestmark = pytest.mark.slow

@@ -179,7 +179,7 @@ def test_rebalance_shares_out_what_nothing_pins(home, monkeypatch):
 def test_a_write_at_a_fence_goes_where_its_row_is_afterwards(home, monkeypatch):
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east)")
     # As on another node: at the primary, the transaction would wait for the catalog and never reach the fence.
-    monkeypatch.setattr("duckraft.engine.running.grouped.running.is_primary", lambda _: False)
+    monkeypatch.setattr("duckraft.engine.running.distributed.coordinator.is_primary", lambda _: False)
     writer = home.session()
     writer.execute("BEGIN")
     thread = threading.Thread(target=writer.execute, args=("UPDATE t SET s = 'new' WHERE id = 1",))

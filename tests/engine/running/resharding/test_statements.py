@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.resharding import planning
 from tests.engine.gateway.support import create_as_before
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 from tests.engine.running.resharding.support import (
     RANGES,
     check_placed,

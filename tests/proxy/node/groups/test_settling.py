@@ -7,11 +7,11 @@ from functools import partial
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.running.grouped.connections import asking
-from duckraft.engine.running.grouped.transactions import committing
+from duckraft.engine.running.distributed.connections import asking
+from duckraft.engine.running.distributed.transactions import committing
 from duckraft.proxy.node.groups import settling
 from tests.engine.gateway.support import rows
-from tests.engine.running.grouped.bank import bank, transfer
+from tests.engine.running.distributed.bank import bank, transfer
 from tests.engine.running.support import until
 
 

@@ -15,7 +15,7 @@ from duckraft.engine.pg_catalog.types import BYTEA
 from duckraft.proxy.postgres.state import ClientState
 from duckraft.proxy.postgres.statements import copy_lines
 from duckraft.proxy.postgres.statements.copy_binary import SIGNATURE, TRAILER
-from tests.engine.running.grouped.in_process import InProcess
+from tests.engine.running.distributed.in_process import InProcess
 
 from .client import Client
 

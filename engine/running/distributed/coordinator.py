@@ -1,0 +1,256 @@
+"""Runs a statement that uses distributed tables, on the node that coordinates it.
+
+Queries and DDL have modules here. Writes and locks go to the one executor (`running/dml`), for which this module
+provides a transaction that commits in the groups.
+Promises: a statement that was planned by outdated DDL starts again if it has done nothing, and fails otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from ...catalog.model import GroupedTable
+from ...errors import Error, ProgrammingError, SerializationError
+from ...results.result import Result
+from ...sql.classify import StatementKind
+from ...sql.isolation import Isolation
+from ...sql.lexer import significant
+from ...sql.parameters import parameters_in
+from ...sql.several import restarts_identity
+from ...sql.statement import Statement
+from ...storage.rows import HANDED_IN
+from ...types import Parameters
+from ..context import Context
+from ..defining.drawn_columns import drawn_column
+from ..files.reading_files import reading_files
+from ..forwarding.at_primary import unknown_outcome
+from ..forwarding.destination import DEFINITIONS
+from ..switches import MovedError
+from ..transactions import own_transaction
+from .connections.home import is_primary
+from .connections.outdated import MovedPlanError, OutdatedPlanError
+from .connections.sessions import GroupSessions, sessions_of
+from .definitions import altering, constraints, tables
+from .definitions.fence import fenced, fenced_tables
+from .explaining import explain
+from .footprint import Footprint, footprint_of
+from .names.naming import EXPLAINS, named
+from .names.own_types import written_out
+from .names.views import with_views
+from .queries import reading
+from .queries.feeding import run_fed
+from .queries.fetching import localized
+from .remote import attach
+from .routing import is_fed
+from .transactions import committing, ending
+
+RunHere = Callable[[Statement, Parameters], Result]
+
+_DEFINES = frozenset(
+    {StatementKind.DROP, StatementKind.ALTER, StatementKind.CREATE_INDEX, StatementKind.COMMENT}
+)
+
+
+def run(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
+    """Run a statement that uses distributed tables; None for any other. run_here: passes one to the executor."""
+    attach(context)
+    if statement.kind is StatementKind.TRANSACTION:
+        is_ours = parameters is None and ending.is_about_groups(context, statement)
+        return ending.transact(context, statement) if is_ours else None
+    if not context.gateway.catalog.grouped:
+        return None
+    if (footprint := footprint_of(context, statement)) is not None:
+        return _write(context, statement, parameters, footprint, run_here) if footprint.distributed else None
+    if (
+        statement.kind in DEFINITIONS
+        and (result := _run_ddl(context, statement, parameters, run_here)) is not None
+    ):
+        return result
+    return _read(context, statement, parameters, run_here)
+
+
+def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
+    statement = with_views(context, statement)
+    found = named(context, statement)
+    if not found:
+        return None
+    context.connections.transactions.check_usable()
+    statement = statement.in_words(written_out(context.gateway, statement.text))
+    found, sessions = altering.settled(context, found), sessions_of(context)
+    sessions.planned.add(found)
+    if statement.kind is StatementKind.CHECKPOINT:
+        for group in sorted(set(found[0].groups)):
+            sessions.execute(group, statement.text, parameters).close()
+        return Result((), significant(statement.text)[0].upper)
+    if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE):
+        return run_fed(context, statement, parameters)
+    with _guarded(context, sessions, statement, writes=False):
+        if statement.kind in EXPLAINS:
+            return explain(context, sessions, found, statement, parameters)
+        if statement.kind is not StatementKind.QUERY:
+            with localized(context, statement, parameters, None) as text:
+                return run_here(statement.in_words(text), parameters_in(text, parameters))
+        ending.check_holds_no_snapshot(context, sessions)
+        if not statement.names_files:
+            return reading.run_query(context, sessions, found, statement.text, parameters)
+        with reading_files(context, statement, parameters) as (readable, given):
+            return reading.run_query(context, sessions, found, readable.text, given)
+
+
+def _write(
+    context: Context, statement: Statement, parameters: Parameters, footprint: Footprint, run_here: RunHere
+) -> Result:
+    transactions, sessions = context.connections.transactions, sessions_of(context)
+    transactions.check_usable()
+    if is_fed(context, statement, footprint):
+        return run_fed(context, statement, parameters)
+    if transactions.current is None and _needs_block(context, statement, footprint):
+        return _run_in_block(context, statement, parameters)
+    if transactions.explicit is not None and is_primary(context):
+        transactions.lock_catalog()  # DDL waits for the transaction, as on one server.
+    found = altering.settled(context, list(footprint.distributed))
+    if context.gateway.catalog.version != transactions.definitions.admitted_version:
+        raise MovedError  # The footprint may be another one by now.
+    sessions.planned.add(found, writes=True)
+    sessions.snapshot_of = None
+    was_remote, is_outermost = transactions.is_remote, transactions.current is None
+    transactions.is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
+    try:
+        with (
+            _guarded(context, sessions, statement, writes=True),
+            transactions.changing(statement.text) as transaction,
+        ):
+            result = run_here(statement, parameters)
+            if is_outermost:
+                committing.commit_groups(context, sessions, transaction)
+            return result
+    finally:
+        transactions.is_remote = was_remote
+
+
+def _needs_block(context: Context, statement: Statement, footprint: Footprint) -> bool:
+    """Whether a write needs a transaction block: to see its own steps, to commit here too, or to lock its reads."""
+    if statement.kind is StatementKind.LOCK or footprint.is_known:
+        return False
+    return (
+        footprint.has_steps
+        or (footprint.locks_local and footprint.locks_remote)
+        or context.default_isolation is Isolation.SERIALIZABLE
+        or (statement.kind is StatementKind.TRUNCATE and restarts_identity(statement.text))
+    )
+
+
+def _run_in_block(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    is_serializable = context.default_isolation is Isolation.SERIALIZABLE
+    with own_transaction(context, Isolation.SERIALIZABLE if is_serializable else Isolation.READ_COMMITTED):
+        sessions_of(context).adopted = context.connections.transactions.current
+        return context.run(statement.written, parameters)
+
+
+@contextmanager
+def _guarded(
+    context: Context, sessions: GroupSessions, statement: Statement, *, writes: bool
+) -> Iterator[None]:
+    """Clean up in the groups after an error, and raise what it means to the client: MovedError to start again."""
+    transactions = context.connections.transactions
+    try:
+        yield
+    except BaseException as error:
+        if _can_begin_anew(context, sessions, statement, error):
+            raise MovedError from None
+        if not transactions.can_go_back(error):
+            sessions.roll_back()  # What is left of the transaction can only be rolled back here, too.
+        if isinstance(error, Error) and error.sqlstate == "08006":
+            raise _after_loss(error, may_have_committed=writes and transactions.explicit is None) from None
+        if (
+            isinstance(error, OutdatedPlanError)
+            and transactions.current is None
+            and HANDED_IN not in statement.text
+        ):
+            sessions.planned.forget()
+            raise MovedError from None
+        raise
+
+
+def _can_begin_anew(
+    context: Context, sessions: GroupSessions, statement: Statement, error: BaseException
+) -> bool:
+    """Whether a statement has only found that its tables have moved; then nothing is left of it."""
+    if not isinstance(error, MovedError | MovedPlanError):
+        return False
+    transaction = context.connections.transactions.current
+    has_taken_rows = isinstance(error, MovedPlanError) and HANDED_IN in statement.text
+    is_untouched = transaction is None or (
+        transaction.isolation.sees_anew and not sessions.planned.has_changed_rows
+    )
+    if has_taken_rows or not is_untouched:
+        if isinstance(error, MovedError):
+            sessions.roll_back()
+            raise SerializationError(error.message, hint="Retry the transaction.")
+        return False
+    if transaction is None:
+        sessions.roll_back()
+    sessions.planned.forget()
+    return True
+
+
+def _after_loss(error: Error, *, may_have_committed: bool) -> Error:
+    """What it means that a connection to a group was lost while rows went there or came: the client's own is not."""
+    if may_have_committed:
+        return unknown_outcome(error, "40003")
+    return SerializationError(
+        "transaction aborted: lost the connection to a replication group",
+        detail=error.message,
+        hint="Nothing was committed. Retry the transaction.",
+    )
+
+
+def _run_ddl(
+    context: Context, statement: Statement, parameters: Parameters, run_here: RunHere
+) -> Result | None:
+    """DDL on a distributed table, or that adds a constraint or trigger for one; None for any other."""
+    found = (
+        named(context, statement) if statement.kind in _DEFINES and statement.object_kind != "TRIGGER" else []
+    )
+    ruled = fenced_tables(context, statement)
+    if not found and not ruled:
+        return None
+    context.connections.transactions.check_usable()
+    sessions_of(context).planned.forget()
+    add = drawn_column(context, statement) if statement.kind is StatementKind.ALTER else None
+    if (ruled or add) and context.connections.transactions.explicit is None:
+        return _run_in_block(context, statement, parameters)
+    if add is not None:
+        return add()
+    here = partial(run_here, statement, parameters)
+    with fenced(context, ruled):
+        if not found:
+            return here()
+        statement = statement.in_words(written_out(context.gateway, statement.text))
+        if ruled:
+            return constraints.alter(context, statement, found[0].table.key)
+        return _define(context, statement, found, here)
+
+
+def _define(
+    context: Context, statement: Statement, found: list[GroupedTable], run_here: Callable[[], Result]
+) -> Result:
+    """A statement that changes or drops what is defined."""
+    if statement.kind is not StatementKind.DROP or statement.object_kind == "INDEX":
+        return altering.alter(context, statement, found[0])
+    if statement.object_kind == "SCHEMA":
+        if significant(statement.text)[-1].upper != "CASCADE":
+            raise ProgrammingError(
+                f'cannot drop the schema because it contains table "{found[0].table.name}"',
+                sqlstate="2BP01",
+                hint="Drop the objects in the schema first, or use DROP SCHEMA … CASCADE.",
+            )
+        tables.drop(context, statement, found)
+        return run_here()
+    if statement.object_kind != "TABLE":
+        raise ProgrammingError(
+            f'"{found[0].table.name}" is a table', sqlstate="42809", hint="Use DROP TABLE."
+        )
+    return tables.drop(context, statement, found)

@@ -1,0 +1,230 @@
+"""Rows of distributed tables for a statement that runs on the coordinator's own DuckDB connection.
+
+The query of an INSERT, and each subquery that can run by itself, runs first as a distributed query:
+
+    UPDATE local SET v = (SELECT max(a) FROM d)    becomes    UPDATE local SET v = (SELECT * FROM temp."duckraft …")
+
+Of a table that an UPDATE or DELETE joins, the matching rows are fetched. Any other table is fetched whole. None of this
+applies to UPDATE, DELETE and MERGE of a distributed table, which are one distributed query.
+Promises: memory is bounded; rows keep their collations; nothing is left behind.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ....gateway.composed import at_position
+from ....gateway.connections.transport import arrived
+from ....planner.analysis import TableRef, analyse
+from ....results.opening import WantsArrow, exactly
+from ....shards.names import user_table
+from ....sql.change import parse_change
+from ....sql.classify import StatementKind
+from ....sql.fingerprint import number_parameters
+from ....sql.insert import parse_insert
+from ....sql.lexer import significant
+from ....sql.parameters import check_parameters, parameters_in
+from ....sql.reader import Reader
+from ....sql.references import Sort, references
+from ....sql.statement import Statement
+from ....storage import duck
+from ....storage.arriving import arriving
+from ....types import Parameters, quote_identifier
+from ...dml.given_rows import typed_rows
+from ...dml.unsteady import unsteady_call
+from ...forwarding.carried_collations import collations_of, with_collations
+from ..connections.home import is_primary
+from ..connections.sessions import sessions_of
+from ..names.naming import called_macro, read_by_query
+from ..names.own_types import written_out
+from ..names.views import with_views
+from ..transactions.beside import tables_at_home
+from .feeding import carried_answer
+from .reading import run_query
+
+if TYPE_CHECKING:
+    from ....catalog.model import Table
+    from ....results.result import Result
+    from ...context import Context
+
+_QUERIES = frozenset({"SELECT", "FROM", "WITH", "VALUES", "TABLE", "PIVOT", "UNPIVOT"})
+
+
+def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
+    """Whether a text reads rows that the gateway connection does not show to a statement with this target."""
+    if read_by_query(context, text):
+        return True
+    if target is None or not target.is_distributed:
+        return False
+    is_current = is_primary(context) and not context.connections.transactions.writers()
+    return not is_current and bool(tables_at_home(context, text))
+
+
+def needs_rows(context: Context, statement: Statement, target: Table | None) -> bool:
+    """Whether DML has to be `localized`."""
+    if not context.gateway.catalog.grouped or statement.kind in (
+        StatementKind.TRUNCATE,
+        StatementKind.COPY_FROM,
+    ):
+        return False
+    if target is None or not target.is_distributed:
+        return is_remote(context, statement.text)
+    parts = parse_insert(statement.text) if statement.kind is StatementKind.INSERT else None
+    if parts is None or (
+        parts.is_values and not _subqueries(parts.body) and not called_macro(context, parts.body)
+    ):
+        return False
+    return is_remote(context, parts.query, target)
+
+
+def run_within(context: Context, sql: str, parameters: Parameters, wants: WantsArrow | None = None) -> Result:
+    """Run a query for the running statement, whose privileges cover it, on the primaries. Raises errors.Error."""
+    sessions, execution = sessions_of(context), context.execution
+    text = written_out(context.gateway, with_views(context, Statement(sql)).text)
+    tables = read_by_query(context, text) or sessions.planned.tables[:1]
+    sessions.planned.add(tables)
+    before = context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier
+    context.wants_arrow, sessions.reads_to_write = wants, True
+    try:
+        return run_query(context, sessions, tables, text, parameters)
+    finally:
+        context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier = before
+
+
+@contextmanager
+def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[str]:
+    """Run a query; inside the block, the gateway connection can read its rows once by the text given.
+
+    parameters: of the whole statement. Raises errors.Error.
+    """
+    run, name = partial(run_within, context, wants=exactly), _new_name()
+    columns, result = carried_answer(context, query, parameters_in(query, parameters), run)
+    with (
+        closing(result),
+        result.fetch_record_batch() as rows,
+        arriving(context.connections.gateway, name, rows.schema, rows),
+    ):
+        yield f"SELECT {arrived(columns, {})} FROM {quote_identifier(name)}"
+
+
+@contextmanager
+def localized(
+    context: Context, statement: Statement, parameters: Parameters, target: Table | None
+) -> Iterator[str]:
+    """The text of a statement, with numbered parameters, over the rows that it needs. Raises errors.Error."""
+    text = number_parameters(statement.text)
+    check_parameters(text, parameters)
+    with ExitStack() as stack, at_position(None):
+        rewrite = _Rewrite(context, stack, parameters, target)
+        if statement.kind is StatementKind.INSERT:
+            text = rewrite.source(text)
+        if target is None or not target.is_distributed:
+            text = rewrite.tables(rewrite.subqueries(with_views(context, statement.in_words(text)).text))
+        yield text
+
+
+class _Rewrite:
+    """Replaces the parts of a text that read remote rows. stack: gets what releases the fetched rows."""
+
+    def __init__(
+        self, context: Context, stack: ExitStack, parameters: Parameters, target: Table | None
+    ) -> None:
+        self._context = context
+        self._stack = stack
+        self._parameters = parameters
+        self._target = target
+
+    def source(self, text: str) -> str:
+        """Fetch the rows that an INSERT inserts."""
+        context, parts = self._context, parse_insert(text)
+        if parts is None or not is_remote(context, parts.query, self._target):
+            return text
+        query, end = parts.query, parts.body_start + len(parts.body)
+        if parts.is_values and (rows := typed_rows(context.gateway, parts)) is not None:
+            query = parts.prefix + " UNION ALL ".join(
+                f"SELECT {at} AS n, {row}" for at, row in enumerate(rows)
+            )
+            query = f"SELECT * EXCLUDE (n) FROM ({query}) ORDER BY n ASC"
+        source = self._stack.enter_context(fetched(context, query, self._parameters))
+        listed = "" if parts.columns is None else f"({', '.join(map(quote_identifier, parts.columns))})"
+        start = 0 if _subqueries(parts.tail) else len(parts.prefix)
+        return f"{text[start : parts.body_start]} {'BY NAME' * parts.by_name} {listed} {source} {text[end:]}"
+
+    def subqueries(self, text: str) -> str:
+        """Fetch the outermost subqueries that need neither a column nor a CTE from outside."""
+        tables = _relation_starts(text)
+        for start, end in reversed(_subqueries(text)):
+            query = text[start:end]
+            if is_remote(self._context, query) and all(
+                start + at in tables for at in _relation_starts(query)
+            ):
+                with self._context.binder.given(self._parameters) as binder:
+                    binds = binder.describe(query) is not None
+                if binds:
+                    text = f"{text[:start]}SELECT * FROM {self._stored(query)}{text[end:]}"
+        return text
+
+    def tables(self, text: str) -> str:
+        """Fetch the distributed tables that are left."""
+        context, stored = self._context, dict[str, str]()
+        analysis = analyse(text, context.gateway.placed) if is_remote(context, text) else None
+        refs = [] if analysis is None else [ref for ref in analysis.refs if ref.table.is_distributed]
+        for ref, query in [
+            (ref, self._needed(text, ref)) for ref in sorted(refs, key=lambda ref: -ref.start)
+        ]:
+            if query not in stored:
+                stored[query] = self._stored(query)
+            alias = "" if ref.has_alias else f" AS {quote_identifier(ref.table.name)}"
+            text = f"{text[: ref.start]}{stored[query]}{alias}{text[ref.end :]}"
+        return text
+
+    def _needed(self, text: str, ref: TableRef) -> str:
+        """A query for the rows of a table that can matter: those with a match, if it is all that a write joins."""
+        parts, whole = parse_change(text), f"SELECT * FROM {user_table(ref.table)}"
+        if parts is None or parts.verb == "MERGE" or parts.source is None or parts.condition is None:
+            return whole
+        source, condition = parts.source, parts.condition.text
+        alias = [one for one in significant(source.text[ref.end - ref.start :]) if one.upper != "AS"]
+        if source.offset != ref.start or alias[1:] or "rowid" in condition.lower():
+            return whole
+        if unsteady_call(significant(condition)) or called_macro(self._context, condition):
+            return whole  # The condition is evaluated twice.
+        target = f"{text[parts.target_start : parts.target_end]} AS {quote_identifier(parts.alias or parts.target[-1])}"
+        return (
+            f"{parts.prefix.text}SELECT * FROM {source.text} WHERE EXISTS (FROM {target} WHERE {condition}\n)"
+        )
+
+    def _stored(self, query: str) -> str:
+        """A temporary table with the rows of a query."""
+        context, name = self._context, f"temp.{quote_identifier(_new_name())}"
+        connection = context.connections.gateway
+        collations = collations_of(context, query, parameters_in(query, self._parameters))
+        self._stack.callback(duck.drop_table, connection, name)
+        with fetched(context, query, self._parameters) as rows:
+            duck.execute(connection, f"CREATE TEMP TABLE {name} AS {with_collations(rows, collations)}")
+        return name
+
+
+def _subqueries(text: str) -> list[tuple[int, int]]:
+    """The spans of the outermost queries in parentheses."""
+    reader, spans, index = Reader(text), [], 0
+    while index < reader.end:
+        behind = reader.closing(index) if reader.symbol(index) == "(" else None
+        if behind is not None and reader.word(index + 1) in _QUERIES:
+            spans.append((reader.lexemes[index].end, reader.lexemes[behind].start))
+            index = behind
+        index += 1
+    return spans
+
+
+def _relation_starts(text: str) -> set[int]:
+    """Where a text names tables and views, other than its own CTEs."""
+    return {one.start for one in references(significant(text)).names if one.sort is Sort.RELATION}
+
+
+def _new_name() -> str:
+    return f"duckraft fetched {uuid.uuid4().hex}"

@@ -1,0 +1,22 @@
+"""DML: the choice of execution path, bulk loading, and writes that are computed at the gateway.
+
+- `changes.py` opens the transaction, locks what `targets.py` reports, and continues in `dml.py`.
+- `small_writes.py` handles small writes of a known shape. It finds the shard and the lock without parsing, and shares a
+  DuckDB transaction among waiting writes.
+- `plain_rows.py` validates simple rows in DuckDB's place, so that they are committed to the WAL alone and wait in a
+  memtable. Five rows on five shards then take a thirtieth of the time. Inside BEGIN, such rows are buffered until
+  COMMIT (`gateway/connections/held_rows.py`).
+- `VALUES` for a single shard, and an `UPDATE` or `DELETE` that shards can evaluate alone, run there as the user's SQL.
+- For other DML and `MERGE`, `computed_rows.py` and `merge.py` compute the affected rows in one query, and
+  `staged_change.py` applies them to the shards.
+- `triggers.py` runs DML that fires triggers or is inside `WITH` as steps of one transaction. Shards have no triggers,
+  so WAL replay never fires one.
+
+Shards are reached through `engine/participants`, so the same code writes local and distributed tables. Only the fast
+paths for small writes to local shards use their writers directly.
+
+A bulk load (`load.py`) is slower than in plain DuckDB. No DuckDB statement writes to several files, so rows must leave
+as Arrow and come back. They are also logged, but even without logging a load would take 1.4 times the CPU time.
+`staged.py` handles types that Arrow would alter. `identity.py` identifies rows, because DuckDB's row ids differ between
+copies.
+"""

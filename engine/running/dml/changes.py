@@ -1,0 +1,159 @@
+"""Changes of data, each in the session's transaction or in one of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, nullcontext
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ...participants.markers import LOCKED, is_coordinator
+from ...results.result import Result
+from ...sql.classify import StatementKind
+from ...sql.isolation import Isolation
+from ...sql.statement import Statement
+from ...sql.target import name_of_target
+from ...sql.within import changes_within
+from ...storage.returning import WantsExact
+from ...system_tables.filling import fill_system_tables
+from ...types import Parameters
+from ..context import Context
+from ..reading.own_rows import changing_own
+from ..reading.row_numbers import with_rowids
+from .temporary import is_about_temporary, note_change
+
+if TYPE_CHECKING:
+    from .write_target import WriteTarget
+
+_RUN_NOTHING = frozenset({StatementKind.PREPARED, StatementKind.CREATE_DEFINITION})
+"""Kinds that only keep the statement which they have in them."""
+
+
+def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM, with the triggers that it fires."""
+    from .drawn_values import keys_drawn  # Late, as all of these: they need the planner.
+    from .events import has_steps
+    from .shapes import WriteShapes
+
+    sql = statement.text
+    fill_system_tables(context.gateway, sql)
+    with context.connections.transactions.changing(sql) as transaction:
+        transaction.check_may_write(statement.kind.value.upper())
+        context.connections.transactions.lock_catalog()
+        if not has_steps(context, statement):
+            with keys_drawn(context, statement) as keyed:
+                result = _run(context, keyed, parameters)
+            if not context.has_own_macros:
+                context.gateway.shared(WriteShapes).learn(sql, parameters)
+            return result
+        if transaction.implicit:
+            transaction.is_counted = False  # Another one takes its place.
+    from .triggers import fire
+
+    return fire(context, statement, parameters, step)
+
+
+def has_changes_within(context: Context, statement: Statement) -> bool:
+    """Whether a statement has changes in a WITH that DuckDB cannot make itself: it changes a table of the catalog."""
+    sql = statement.text
+    found = [sql[one.start : one.end] for one in changes_within(sql)]
+    if not found or statement.kind in _RUN_NOTHING:
+        return False
+    names = [name_of_target(text) for text in (*found, sql) if not is_about_temporary(context, text)]
+    return any(name and context.gateway.find_placed(name) is not None for name in names)
+
+
+def change_within(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    run: Callable[[Statement, Parameters], Result],
+) -> Result:
+    """Run a statement that `has_changes_within`. run: runs what is left of it without them."""
+    from .triggers import run_within
+
+    return run_within(context, statement, parameters, step, run)
+
+
+def step(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    wants: WantsExact | None = None,
+    old_rows: str = "",
+) -> Result:
+    """Run one of several changes of a statement, as `steps.Step` says."""
+    from .drawn_values import keys_drawn
+
+    fill_system_tables(context.gateway, statement.text)
+    with keys_drawn(context, statement) as keyed:
+        return _run(context, keyed, parameters, wants, old_rows)
+
+
+def _run(
+    context: Context,
+    statement: Statement,
+    parameters: Parameters,
+    wants: WantsExact | None = None,
+    old_rows: str = "",
+) -> Result:
+    """Run a change in the transaction that is open, which keeps the definitions. It fires nothing."""
+    from ...participants.lookup import participant_of
+    from . import dml
+    from .keys.keeping import keeping
+    from .keys.locking import narrowed
+    from .returning import exactly, wants_exact
+    from .targets import WriteTargets
+
+    sql, gateway, connections = statement.text, context.gateway, context.connections
+    with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
+        transaction.check_may_write(statement.kind.value.upper())
+        targets = context.gateway.shared(WriteTargets).of(statement, parameters)
+        targets = narrowed(context, statement, parameters, targets)
+        if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.gateway, context.client):
+            targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
+        context.execution.shards = {
+            shard for target in targets if not target.table.is_distributed for shard in target.shards
+        }
+        table = targets[0].table if targets else None
+        if context.gateway.makes_changes and (
+            transaction.isolation is Isolation.SERIALIZABLE
+            or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
+        ):
+            _lock_read(context, sql, targets)
+        for some in _by_participant(targets):
+            participant = participant_of(gateway, connections, some[0].table if some else None)
+            stack.enter_context(participant.writing(some))
+        if table is None:
+            note_change(context, sql)
+        if connections.remote is not None:
+            statement, parameters = stack.enter_context(
+                connections.remote.fetching(statement, parameters, table)
+            )
+        exact = connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
+
+        def run() -> Result:
+            with nullcontext() if table is not None and table.is_distributed else changing_own(context):
+                worded = statement.in_words(with_rowids(context, statement.text))
+                return dml.run(gateway, connections, worded, parameters, targets, old_rows)
+
+        result = keeping(context, targets, run, change)
+        return result if exact is None or wants is not None else exactly(result)
+
+
+def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:
+    """The local targets and the distributed ones: a TRUNCATE may have both."""
+    kinds = sorted({one.table.is_distributed for one in targets})
+    return [[one for one in targets if one.table.is_distributed == kind] for kind in kinds] or [[]]
+
+
+def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:
+    """Keep what a change reads besides the rows that it writes as it is, to the end of the transaction."""
+    from ...gateway.connections.reach import reached
+
+    if targets and all(target.keys is not None for target in targets):
+        return  # Such a change reads nothing else.
+    catalog = context.gateway.catalog
+    context.connections.transactions.lock_read(
+        (table, shard) for table in reached(sql, catalog, catalog.ready_tables()) for shard in table.homes
+    )

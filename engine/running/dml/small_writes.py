@@ -1,0 +1,196 @@
+"""Small writes of a known shape: they skip parsing and planning and, outside of BEGIN, share a commit with others.
+
+Promises: such a write does what it would do on the road of every other change (`changes.py`).
+Leaves to others: which writes are known (`running/dml/shapes.py`), how they are run together
+(`transactions/group.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from ...gateway.recording import CHANGE, work
+from ...results.result import Result
+from ...shards.names import table_on
+from ...sql.classify import begins_as_write
+from ...sql.fingerprint import literal_value
+from ...sql.insert import parse_insert
+from ...storage.operations import Operation
+from ...storage.settings import without_time
+from ...transactions.group import SmallWrite
+from ...transactions.transaction import State
+from ...types import Parameters
+from ..context import Context
+
+if TYPE_CHECKING:
+    from ...transactions.memtable import PlainRow
+    from .shapes import KnownWrite
+
+
+def run_small(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run a write of a known shape; None if it is none. Raises errors.Error."""
+    known = _known(context, sql, parameters)
+    if known is None:
+        return None
+    result = _run(context, known, sql, parameters)
+    if result is not None and known.may_have_lost(result.rowcount):
+        from .insert import check_listed
+
+        check_listed(context.gateway, context.connections, sql, parameters)
+    return result
+
+
+def run_list(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run an INSERT of a few plain rows on several shards; None if it is none. Raises errors.Error."""
+    if sql[:6].upper() != "INSERT" or not context.gateway.catalog.tables or context.has_own_macros:
+        return None
+    if context.connections.transactions.is_remote:
+        return None
+    from . import small_lists  # Late: it needs the planner.
+
+    return small_lists.run_list(context, sql, parameters)
+
+
+def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
+    from .write_target import WriteTarget
+
+    shape = known.shape
+    context.connections.wants_exact = None
+    if shape.returning and context.wants_returned is not None:
+        from .returning import wants_exact
+
+        context.connections.wants_exact = wants_exact(context.wants_returned, sql, shape.table)
+    context.execution.was_known = True
+    transactions = context.connections.transactions
+    with transactions.changing(sql) as transaction:
+        transaction.check_may_write(shape.verb)
+        transactions.lock_catalog()
+        if shape.catalog_version != context.gateway.catalog.version:
+            transaction.is_counted = False
+            return None  # Definitions have changed while it waited.
+        if shape.table.is_distributed:
+            return _run_as_written(context, known, sql, parameters)
+        context.execution.shards = (known.shard,)
+        target = WriteTarget(shape.table, (known.shard,), known.keys)
+        if shape.keys is None:
+            transactions.lock([target])
+        elif not shape.keys.admit(context, target, parameters, known.literals):
+            transaction.is_counted = not transaction.implicit
+            return None
+        head = None if known.row is None or shape.row_text is None else shape.row_text.head
+        plain = None
+        if head is not None and transactions.shared.stores[known.shard].memtable.asks_keys():
+            plain = _plain(context, known, parameters)
+        if not transaction.implicit:
+            if plain is None:
+                transactions.held.bring()
+            elif _hold(context, known, plain, parameters):
+                return Result((), f"{shape.tag} 1", rowcount=1)
+        if shape.has_instants or not transaction.implicit:
+            return _run_within(context, known, sql, parameters)
+        write = SmallWrite(transaction.id, sql, parameters, shape.returning, head, known.row or "")
+        write.wants_exact = context.connections.wants_exact
+        write.plain = plain
+        if shape.verb == "INSERT" and plain is None:
+            write.fills = (table_on(known.shard, shape.table.schema, shape.table.name),)
+        transactions.write_small(known.shard, write)
+    result = Result(write.columns, f"{shape.tag} {write.count}", rows=write.rows, rowcount=write.count)
+    return _exactly(context, result)
+
+
+def _run_as_written(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
+    """Have the participant run the text on the one shard, which takes its own fast path."""
+    from ...participants.interface import combined
+    from ...participants.lookup import participant_of
+
+    shape, table = known.shape, known.shape.table
+    participant = participant_of(context.gateway, context.connections, table)
+    if not participant.can_evaluate(sql):
+        return None
+    shards = [table.placements.index(known.shard)]
+    results = participant.execute(table, shards, sql, parameters, returning=shape.returning)
+    return _exactly(context, combined(shape.tag, results))
+
+
+def _hold(context: Context, known: KnownWrite, row: PlainRow, parameters: Parameters) -> bool:
+    """Let a row wait for the end of the session's transaction; whether it does."""
+    text = known.shape.row_text
+    if text is None or known.row is None:
+        return False
+    operation = Operation(text.head + known.row, parameters, head=len(text.head))
+    return context.connections.transactions.held.take(known.shard, row, operation)
+
+
+def _plain(context: Context, known: KnownWrite, parameters: Parameters) -> PlainRow | None:
+    """The row of an INSERT, if DuckDB need not look at it before it is committed."""
+    from .plain_rows import PlainTargets, sources
+
+    text = known.shape.row_text
+    origins = None if text is None or isinstance(parameters, Mapping) else sources(text.pieces)
+    target = None if text is None else context.gateway.shared(PlainTargets).find(text.head)
+    if origins is None or target is None or len(origins) != len(target.columns):
+        return None
+    given, written = iter(parameters or ()), iter(known.literals)
+    values = [next(given) if is_parameter else literal_value(next(written)) for is_parameter in origins]
+    return target.row(known.shard, values)
+
+
+def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | None:
+    """What is known of a statement, if its text alone says what it does, whichever session sends it."""
+    if not begins_as_write(sql) or not context.gateway.placed.tables:
+        return None
+    if context.has_own_macros or context.connections.transactions.default_read_only:
+        return None
+    transaction = context.connections.transactions.current
+    if transaction is not None and transaction.state is not State.ACTIVE:
+        return None
+    if context.connections.refuses_repeated_keys and "conflict" in sql.lower():
+        parts = parse_insert(sql)
+        if parts is None or parts.updates_several:
+            return None
+    from .shapes import WriteShapes  # Late: it needs the planner.
+
+    known = context.gateway.shared(WriteShapes).find(sql, parameters)
+    if known is None or known.shape.table.is_distributed:
+        return known
+    if context.connections.transactions.is_remote or not (
+        known.shape.is_replayable or known.shape.has_instants
+    ):
+        return None
+    # It runs, and is read from the log again, without the session's settings.
+    settings = context.connections.deviating(context.gateway.settings_version)
+    if settings and (known.is_zoned or without_time(settings)):
+        return None
+    return known
+
+
+def _run_within(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result:
+    """Run it in the session's transaction or in that of the statement, with one value for `now()`."""
+    from ...gateway.composed import Composed
+    from ...participants.instants import with_values
+    from ...participants.statements import run_whole
+
+    transactions = context.connections.transactions
+    with (
+        transactions.atomic([known.shard], is_certain=True) as writers,
+        work(CHANGE, known.shard) as done,
+    ):
+        writer = writers[known.shard]
+        plain = Composed(((sql, 0),))
+        text = with_values(writer.connection, sql) if known.shape.has_instants else plain
+        shape = known.shape
+        result = run_whole(
+            context.connections, writer.connection, text, parameters, shape.tag, returning=shape.returning
+        )
+        writer.record(Operation(text.sql, parameters))
+        done.rows = result.rowcount
+    return _exactly(context, result)
+
+
+def _exactly(context: Context, result: Result) -> Result:
+    if context.connections.wants_exact is None:
+        return result
+    from .returning import exactly
+
+    return exactly(result)

@@ -1,0 +1,138 @@
+"""Constraints, triggers, sequences and DDL on distributed tables, from a node that is not the primary."""
+
+from __future__ import annotations
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+from duckraft.engine.errors import Error
+from duckraft.proxy.client import connect_remote
+
+from .processes import PATIENCE_S, Cluster
+
+GROUPS = "ON GROUPS (g1, g2)"
+SETUP = (
+    "CREATE REPLICATION GROUP g1 ON NODES (n1)",
+    "CREATE REPLICATION GROUP g2 ON NODES (n2)",
+    "CREATE SEQUENCE ids START 1000",
+    f"CREATE TABLE parent (id INT PRIMARY KEY DEFAULT nextval('ids'), name VARCHAR UNIQUE) {GROUPS}",
+    f"CREATE TABLE child (id INT PRIMARY KEY, p INT REFERENCES parent ON DELETE CASCADE DEFERRABLE) {GROUPS}",
+)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("cluster"), 2, failure_timeout="20s") as cluster:
+        for sql in SETUP:
+            cluster["n1"].ask(sql)
+        yield cluster
+        assert cluster.bugs() == []
+
+
+@contextmanager
+def connected(node):
+    with connect_remote(node.place.url_for(PATIENCE_S)) as database, database.session() as session:
+        yield lambda sql: session.execute(sql).fetchall()
+
+
+@pytest.fixture
+def run(cluster):
+    """Runs statements in one session on the replica, with empty tables."""
+    ((replica,),) = cluster["n1"].ask("SELECT node FROM duckraft.nodes WHERE role <> 'primary'")
+    with connected(cluster[replica]) as run:
+        run("TRUNCATE parent, child")
+        yield run
+
+
+def refusal(run, sql):
+    with pytest.raises(Error) as caught:
+        run(sql)
+    return caught.value.sqlstate
+
+
+def test_keys_hold_across_groups(run):
+    run("INSERT INTO parent SELECT range, 'p' || range FROM range(2000)")
+    run("INSERT INTO child SELECT range, 1999 - range FROM range(2000)")
+    for key in range(5000, 5004):
+        assert refusal(run, f"INSERT INTO parent VALUES ({key}, 'p1')") == "23505"
+        assert refusal(run, f"INSERT INTO child VALUES ({key}, -1)") == "23503"
+    assert refusal(run, "INSERT INTO child SELECT range, range - 1999 FROM range(2000, 4000)") == "23503"
+    run("DELETE FROM parent WHERE id >= 10")
+    run("DELETE FROM parent WHERE name = 'p9'")
+    assert run("SELECT count(*), max(p) FROM child") == [(9, 8)]
+
+
+def test_sequences_work_in_any_statement(run):
+    run("INSERT INTO parent (name) VALUES ('a'), ('b')")
+    run("INSERT INTO parent (name) SELECT name || name FROM parent")
+    run("UPDATE parent SET name = nextval('ids')")
+    drawn = run("SELECT id, name::INT, nextval('ids') FROM parent")
+    assert len({value for row in drawn for value in row}) == 12
+
+
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+def test_a_transaction_goes_on_at_the_primary(run, level):
+    for end, count in (("ROLLBACK", 0), ("COMMIT", 8)):
+        run(f"BEGIN ISOLATION LEVEL {level}")
+        run("INSERT INTO parent SELECT range, 'p' || range FROM range(4)")
+        run("INSERT INTO parent (name) SELECT name || name FROM parent")
+        assert run("SELECT count(*) FROM parent") == [(8,)]
+        run(end)
+        assert run("SELECT count(*) FROM parent") == [(count,)]
+
+
+def test_savepoints_and_deferred_checks_survive_the_handover(run):
+    run("BEGIN")
+    run("SET CONSTRAINTS ALL DEFERRED")
+    run("INSERT INTO child VALUES (1, 7)")
+    run("SAVEPOINT s")
+    run("INSERT INTO parent VALUES (7, 'a')")
+    run("UPDATE parent SET name = nextval('ids')")
+    run("ROLLBACK TO s")
+    assert run("SELECT (SELECT count(*) FROM parent), count(*) FROM child") == [(0, 1)]
+    assert refusal(run, "COMMIT") == "23503"
+    assert run("FROM child") == []
+
+
+def test_ddl_follows_dml_and_a_trigger_writes_a_local_table(run):
+    run("CREATE TABLE audit (id INT PRIMARY KEY) ON ALL NODES")
+    run(f"CREATE TABLE watched (id INT PRIMARY KEY) {GROUPS}")
+    run("BEGIN")
+    run("INSERT INTO watched VALUES (1), (2), (3)")
+    run("ALTER TABLE watched ADD COLUMN a INT REFERENCES audit")
+    run(
+        "CREATE TRIGGER log AFTER INSERT ON watched REFERENCING NEW TABLE AS n INSERT INTO audit SELECT id FROM n"
+    )
+    run("COMMIT")
+    run("INSERT INTO watched (id) VALUES (4), (5)")
+    run("UPDATE watched SET a = 4")
+    assert refusal(run, "INSERT INTO watched VALUES (6, 99)") == "23503"
+    assert refusal(run, "DELETE FROM audit") == "23503"
+    assert run("SELECT count(*), (SELECT sum(id) FROM audit) FROM watched") == [(5, 9)]
+
+
+def test_writers_on_all_nodes_leave_no_orphan_and_no_duplicate(cluster, run):
+    broken = """SELECT count(*) - count(DISTINCT name),
+        (SELECT count(*) FROM child WHERE p NOT IN (SELECT id FROM parent)) FROM parent"""
+
+    def work(seed):
+        pick, refused = random.Random(seed), set()
+        with connected(cluster[f"n{seed % 2 + 1}"]) as own:
+            for number in range(8):
+                for sql in (
+                    f"INSERT INTO parent VALUES ({pick.randrange(6)}, 'n{pick.randrange(3)}')",
+                    f"INSERT INTO child VALUES ({seed * 100 + number}, {pick.randrange(6)})",
+                    f"DELETE FROM parent WHERE id = {pick.randrange(6)}",
+                ):
+                    try:
+                        own(sql)
+                    except Error as error:
+                        refused.add(error.sqlstate)
+                assert own(broken) == [(0, 0)]
+        return refused
+
+    with ThreadPoolExecutor(4) as pool:
+        assert set().union(*pool.map(work, range(4))) - {"40P01"} == {"23503", "23505"}

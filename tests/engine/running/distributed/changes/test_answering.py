@@ -1,0 +1,77 @@
+"""UPDATE and DELETE over groups with queries about other rows do what they do in one DuckDB."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import duckdb
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.running.distributed.connections.sessions import sessions_of
+from duckraft.engine.session import Session
+from tests.engine.running.distributed.both import opened
+
+pytestmark = pytest.mark.slow
+
+LEFT = "SELECT count(*) FROM duckdb_tables() WHERE temporary"
+
+
+@pytest.mark.parametrize(
+    ("sql", "parameters"),
+    [
+        ("UPDATE t SET v = (SELECT max(id) FROM t) WHERE id = 1", None),
+        ("DELETE FROM t WHERE id IN (SELECT id + 1 FROM t WHERE v = ?) AND id < ?", [3, 500]),
+        ("UPDATE t SET s = b FROM (SELECT * FROM here) AS h WHERE h.a = t.id", None),
+        ("DELETE FROM t WHERE v NOT IN (SELECT a FROM here WHERE a < 0)", None),
+        ("UPDATE t SET v = 0 WHERE id > (SELECT avg(id) FROM t) AND v = (SELECT min(a) FROM here)", None),
+    ],
+)
+def test_queries_are_answered_first(
+    session: Session, plain: duckdb.DuckDBPyConnection, sql: str, parameters: Any
+) -> None:
+    for run in (session.execute, plain.execute):
+        run("CREATE TABLE here AS SELECT i AS a, 'b' || i AS b FROM range(10) r(i)")
+    count = session.execute(sql, parameters).rowcount
+    assert [(count,)] == plain.execute(sql, parameters).fetchall()
+    query = "SELECT * FROM t ORDER BY id"
+    assert session.execute(query).fetchall() == plain.execute(query).fetchall()
+
+
+def test_no_rows_are_left_in_the_groups(session: Session, groups: dict[str, Database]) -> None:
+    session.execute("BEGIN")
+    session.execute("UPDATE t SET v = (SELECT max(id) FROM t)")
+    with pytest.raises(Error):
+        session.execute("UPDATE t SET v = (SELECT 'x' FROM t LIMIT 1)")
+    session.execute("ROLLBACK")
+    with pytest.raises(Error):
+        session.execute("DELETE FROM t WHERE id = (SELECT id FROM t)")
+    for group in groups:
+        assert sessions_of(session.context).execute(group, LEFT).fetchall() == [(0,)]
+
+
+@pytest.mark.parametrize("begin", [False, True])
+def test_changes_read_tables_of_either_kind_by_the_changed_row(begin: bool) -> None:
+    with opened("east", "west") as both:
+        both.create("t", "(id BIGINT PRIMARY KEY, v INTEGER)", "ON GROUPS (east, west)")
+        both.create("here", "(a BIGINT PRIMARY KEY, w INTEGER)", "SHARD BY HASH (a)")
+        if begin:
+            both.session.execute("BEGIN")
+        for sql, parameters in [
+            ("INSERT INTO t SELECT range, range % 4 FROM range(12)", None),
+            ("INSERT INTO here SELECT range * 2, range FROM range(9)", None),
+            ("UPDATE t SET v = (SELECT max(a) FROM here WHERE a < t.id + ?)", [1]),
+            ("UPDATE t SET v = v + w FROM here WHERE a = id", None),
+            ("DELETE FROM t WHERE EXISTS (FROM t AS later WHERE later.id = t.id + 1 AND later.v = 15)", None),
+            ("UPDATE here SET w = (SELECT sum(v) FROM t WHERE id > ?) WHERE a > ?", [3, 10]),
+            ("UPDATE here SET w = (SELECT count(*) FROM t WHERE id < a) WHERE a < 8", None),
+            ("DELETE FROM here USING t WHERE id = a AND v < 4", None),
+            ("MERGE INTO here USING t ON a = id WHEN NOT MATCHED THEN INSERT VALUES (id, v)", None),
+        ]:
+            both.change(sql, parameters)
+            both.check("FROM t UNION ALL SELECT -a - 1, w FROM here")
+        assert not both.session.context.temporaries
+        if begin:
+            both.session.execute("COMMIT")
+        assert both.temporaries() == []

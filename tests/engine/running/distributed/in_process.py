@@ -1,0 +1,81 @@
+"""Groups whose databases are in the process of the test."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pyarrow as pa
+
+from duckraft.engine.database import Database
+from duckraft.engine.gateway.groups import GroupState
+from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.results.offered import fetched
+from duckraft.engine.results.opening import exactly
+from duckraft.engine.results.result import Result
+from duckraft.engine.running import fencing
+from duckraft.engine.running.distributed.queries.offering import offer
+from duckraft.engine.sql.statement import Statement
+from duckraft.engine.storage.rows import HANDED_IN
+
+
+class InProcess:
+    """As `gateway/groups.py` has it."""
+
+    def __init__(self, databases: dict[str, Database]) -> None:
+        self.databases = databases
+        self.nodes = 1
+        """How many of each group can be read. All show the one database."""
+        self.opened: list[_Session] = []
+
+    def names(self) -> list[str]:
+        return list(self.databases)
+
+    def states(self) -> list[GroupState]:
+        return [
+            GroupState(name, (f"{name}1", f"{name}2"), f"{name}1", (f"{name}1",)) for name in self.names()
+        ]
+
+    def open_session(self, group: str, client: Client, _timeout_s: float) -> Any:
+        self.opened.append(_Session(self.databases[group], client))
+        return self.opened[-1]
+
+    def replicas(self, group: str) -> list[str]:
+        return [f"{group}{number}" for number in range(1, self.nodes + 1)]
+
+    def open_reader(self, group: str, node: str, client: Client) -> Any:
+        self.opened.append(session := _Session(self.databases[group], client))
+        session.node = node
+        return session
+
+
+class _Session:
+    """A session that takes rows ahead of a statement, as those between nodes do."""
+
+    takes_rows = True
+    node = ""
+    """At which it was opened for reads."""
+
+    def __init__(self, database: Database, client: Client) -> None:
+        self._session = database.session(client)
+        self._rows: list[pa.RecordBatch] = []
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._session, name)
+
+    def hand_in(self, rows: pa.RecordBatch | None) -> None:
+        self._rows = [] if rows is None else [*self._rows, rows]
+
+    def offer(self, sql: str, parameters: Any, *, is_dealt: bool) -> Any:
+        result = self._session.execute(sql, parameters, arrow=exactly)
+        return offer(result, self._session.context.gateway.scratch.path, is_dealt=is_dealt)
+
+    def take(self, sql: str, offers: Any, part: int) -> None:
+        self._session.execute(sql, None, fetched(one.pieces(part) for one in offers)).close()
+
+    def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
+        if HANDED_IN not in sql:
+            return self._session.execute(sql, parameters, arrow=arrow)
+        fencing.check(self._session.context, Statement(sql))
+        rows, self._rows = self._rows, []
+        reader = pa.RecordBatchReader.from_batches(rows[0].schema, rows)
+        return self._session.execute(sql, parameters, reader, arrow=arrow)
