@@ -305,6 +305,9 @@ def _exportable(gateway: Gateway, definition: Definition) -> Definition:
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
     if table is not None and STATE in definition.sql:
         _check_has_no_states(gateway, table)
+    if table is None and definition.kind == "table":
+        listed = gateway.find_listed((definition.schema, definition.name))
+        table = listed if listed is not None and listed.foreign_keys else None
     if table is None:
         return definition
     _, clauses = cut_foreign_keys(definition.sql[columns_at(definition.sql) :])

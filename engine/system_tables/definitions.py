@@ -41,7 +41,9 @@ def _definitions(gateway: Gateway) -> list[Row]:
 def _statement(gateway: Gateway, definition: Definition) -> str:
     """Its text, with a semicolon; that of a table says how it is sharded, and which types were declared."""
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
-    if table is not None:
+    listed = gateway.find_listed((definition.schema, definition.name))
+    # A distributed table of an earlier version may have a foreign key that only its groups know.
+    if table is not None or (listed is not None and listed.foreign_keys):
         definition = bare_table(definition)
     text = definition.sql.rstrip().rstrip(";")
     grouped = (

@@ -50,6 +50,8 @@ from .replicating import set_mode
 from .sequences import alter_sequence, with_owner_renamed
 from .shard_changes import Writers
 
+_NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCHAR", "TEXT"})
+"""Common types to which a shard key is refused at once. Any other is, after the shards have tried it."""
 _TEXT = re.compile(r"(?:VARCHAR|CHARACTER VARYING|TEXT|STRING)(?: \( \d+ \))?")
 
 
@@ -89,7 +91,7 @@ def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result
         if columns != table.columns:
             gateway.catalogs.publish(gateway.catalog.with_table(replace(table, columns=columns)))
         return Result((), "ALTER TABLE")
-    _check_alteration(connections, table, sql, rest)
+    check_alteration(connections, table, sql, rest)
     statements = {
         home: [_on_shard(gateway, sql, span, table, number)] for number, home in enumerate(table.placements)
     }
@@ -213,7 +215,7 @@ def with_columns(
     return replace(table, columns=columns, primary_key=primary_key or kept, strategy=strategy)
 
 
-def _check_alteration(connections: SessionConnections, table: Table, sql: str, rest: list[Lexeme]) -> None:
+def check_alteration(connections: SessionConnections, table: Table, sql: str, rest: list[Lexeme]) -> None:
     """Refuse what the shards would do but must not. rest: what stands behind the table's name."""
     words = [lexeme.upper for lexeme in rest]
     key = {name.lower() for name in table.shard_key}
@@ -225,10 +227,10 @@ def _check_alteration(connections: SessionConnections, table: Table, sql: str, r
         and not _only_widens(table, named, rest)
     ):
         raise _cannot_change_key(table, named.identifier)
-    check_draws(connections, sql, rest)
+    _check_draws(connections, sql, rest)
 
 
-def check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -> None:
+def _check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -> None:
     """Refuse an ALTER TABLE that names a sequence, unless it sets a default from one that exists."""
     if not draws(sql):
         return
@@ -252,8 +254,11 @@ def _only_widens(table: Table, column: Lexeme, rest: list[Lexeme]) -> bool:
     is_cast = using in ([], [name]) or (
         using[:2] == [name, "::"] and using[2:] == [rest[at - 1].identifier.lower()]
     )
-    return is_cast and any(
-        key.name.lower() == name and key.type in INTEGER_TYPES for key in table.strategy.key
+    may_be_integer = _NO_INTEGER.isdisjoint(lexeme.upper for lexeme in rest[3:at])
+    return (
+        is_cast
+        and may_be_integer
+        and any(key.name.lower() == name and key.type in INTEGER_TYPES for key in table.strategy.key)
     )
 
 

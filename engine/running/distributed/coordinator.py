@@ -27,6 +27,7 @@ from ..defining.drawn_columns import drawn_column
 from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
 from ..forwarding.destination import DEFINITIONS
+from ..reading.row_numbers import with_rowids
 from ..switches import MovedError
 from ..transactions import own_transaction
 from .connections.home import is_primary
@@ -93,6 +94,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
             with localized(context, statement, parameters, None) as text:
                 return run_here(statement.in_words(text), parameters_in(text, parameters))
         ending.check_holds_no_snapshot(context, sessions)
+        statement = statement.in_words(with_rowids(context, statement.text))
         if not statement.names_files:
             return reading.run_query(context, sessions, found, statement.text, parameters)
         with reading_files(context, statement, parameters) as (readable, given):
@@ -249,6 +251,8 @@ def _define(
             )
         tables.drop(context, statement, found)
         return run_here()
+    if statement.object_kind not in ("TABLE", "VIEW"):
+        return run_here()  # Sequences, types and macros have names of their own.
     if statement.object_kind != "TABLE":
         raise ProgrammingError(
             f'"{found[0].table.name}" is a table', sqlstate="42809", hint="Use DROP TABLE."

@@ -17,7 +17,7 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ....gateway.composed import at_position
+from ....gateway.composed import Composed, at_position, check, numbered_from
 from ....gateway.connections.transport import arrived
 from ....planner.analysis import TableRef, analyse
 from ....results.opening import WantsArrow, exactly
@@ -37,6 +37,7 @@ from ....types import Parameters, quote_identifier
 from ...dml.given_rows import typed_rows
 from ...dml.unsteady import unsteady_call
 from ...forwarding.carried_collations import collations_of, with_collations
+from ...reading.row_numbers import with_rowids
 from ..connections.home import is_primary
 from ..connections.sessions import sessions_of
 from ..names.naming import called_macro, read_by_query
@@ -118,6 +119,11 @@ def localized(
     """The text of a statement, with numbered parameters, over the rows that it needs. Raises errors.Error."""
     text = number_parameters(statement.text)
     check_parameters(text, parameters)
+    parts = parse_insert(text) if statement.kind is StatementKind.INSERT else None
+    if parts is not None and not (parts.is_values or parts.prefix or "rowid" in text.lower()):
+        start = parts.body_start + parts.body.rindex(parts.query)
+        with numbered_from(statement.text):  # The rewritten text would lose the position of a mistake.
+            check(context.connections.gateway, Composed(((parts.query, start),)), parameters)
     with ExitStack() as stack, at_position(None):
         rewrite = _Rewrite(context, stack, parameters, target)
         if statement.kind is StatementKind.INSERT:
@@ -149,7 +155,7 @@ class _Rewrite:
                 f"SELECT {at} AS n, {row}" for at, row in enumerate(rows)
             )
             query = f"SELECT * EXCLUDE (n) FROM ({query}) ORDER BY n ASC"
-        source = self._stack.enter_context(fetched(context, query, self._parameters))
+        source = self._stack.enter_context(fetched(context, with_rowids(context, query), self._parameters))
         listed = "" if parts.columns is None else f"({', '.join(map(quote_identifier, parts.columns))})"
         start = 0 if _subqueries(parts.tail) else len(parts.prefix)
         return f"{text[start : parts.body_start]} {'BY NAME' * parts.by_name} {listed} {source} {text[end:]}"
@@ -204,7 +210,7 @@ class _Rewrite:
         connection = context.connections.gateway
         collations = collations_of(context, query, parameters_in(query, self._parameters))
         self._stack.callback(duck.drop_table, connection, name)
-        with fetched(context, query, self._parameters) as rows:
+        with fetched(context, with_rowids(context, query), self._parameters) as rows:
             duck.execute(connection, f"CREATE TEMP TABLE {name} AS {with_collations(rows, collations)}")
         return name
 

@@ -15,7 +15,7 @@ from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ....errors import Error, OperationalError, ProgrammingError
+from ....errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from ....gateway.composed import at_position
 from ....gateway.recording import recording
 from ....lazy import logger
@@ -23,6 +23,7 @@ from ....planner.spreading import bytes_read
 from ....planner.tier import Tier
 from ....results.opening import exactly
 from ....results.result import Result
+from ....shards.names import shard_table
 from ....sql.pivots import with_values
 from ....storage import duck, interruption
 from ....storage.rows import HANDED_IN
@@ -32,9 +33,9 @@ from ...context import Context
 from ...holding import is_refusal
 from ...reading import streamed
 from ...reading.learning import learn_from_run
-from ...reading.row_numbers import with_rowids
 from ..connections import replicas
 from ..connections.answers import arrow_wanted
+from ..connections.home import is_primary
 from ..connections.sessions import GroupSessions, is_loss
 from ..transactions import moments
 from ..transactions.beside import read_beside
@@ -159,7 +160,8 @@ def run_query(
         context.execution.tier, context.execution.was_known = Tier.ROUTE, True
         return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
-    sql = with_values(with_rowids(context, sql), partial(_pivot_values, context))
+    _check_local_rowids(context, sql)
+    sql = with_values(sql, partial(_pivot_values, context))
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
         return _first_rows(context, sessions, planned, sql, parameters)
@@ -171,6 +173,18 @@ def run_query(
         log.warning("distributed plan failed, running the query without it: %s", error.message)
         planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
         return _first_rows(context, sessions, planned, sql, parameters)
+
+
+def _check_local_rowids(context: Context, sql: str) -> None:
+    """For `rowid` a text reads local shards by name, which show neither own writes nor the primary's numbers."""
+    if "rowid" not in sql or (is_primary(context) and not context.connections.transactions.writers()):
+        return
+    for table in context.gateway.catalog.ready_tables():
+        if shard_table(table, 0) in sql:
+            raise NotSupportedError(
+                f'cannot read the rowid of local table "{table.name}" together with a distributed table here',
+                hint="Use a key column, or run the statement on the primary before any write to local tables.",
+            )
 
 
 def _pivot_values(context: Context, query: str) -> list[str]:
