@@ -124,8 +124,7 @@ def test_all_nodes_draw_from_one_sequence(cluster: Cluster) -> None:
             session.execute("INSERT INTO numbered (v) SELECT 2 FROM range(2)")
             session.execute("COMMIT")
     assert node.ask("SELECT id FROM numbered ORDER BY id") == [(number,) for number in range(1, 9)]
-    with pytest.raises(Error, match="cannot allocate sequence values"):
-        node.ask("SELECT nextval('s') FROM numbered")
+    assert sorted(node.ask("SELECT nextval('s') FROM numbered")) == [(number,) for number in range(9, 17)]
 
 
 def test_a_definition_by_a_client_of_postgresql_commits_no_change_in_a_group(cluster: Cluster) -> None:
@@ -161,5 +160,7 @@ def test_any_node_defines_tables_of_both_kinds_as_one(cluster: Cluster) -> None:
     assert cluster["n2"].ask(BOTH) == [(0, 2)]
     with begun(roles(cluster)[1]) as session:
         session.execute(GET)
-        with pytest.raises(Error, match="must come before any write"):
-            session.execute("ALTER TABLE accounts ADD COLUMN made INTEGER")
+        session.execute("ALTER TABLE accounts ADD COLUMN made INTEGER DEFAULT 5")
+        assert session.execute("SELECT balance, made FROM accounts").fetchall() == [(3, 5)]
+        session.execute("ROLLBACK")
+    assert cluster["n2"].ask("FROM accounts") == [(1, 2)]

@@ -27,6 +27,7 @@ from ..defining.drawn_columns import drawn_column
 from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
 from ..forwarding.destination import DEFINITIONS
+from ..holding import refusal
 from ..reading.row_numbers import with_rowids
 from ..switches import MovedError
 from ..transactions import own_transaction
@@ -44,7 +45,7 @@ from .queries import reading
 from .queries.feeding import run_fed
 from .queries.fetching import localized
 from .remote import attach
-from .routing import is_fed
+from .routing import can_coordinate, is_fed
 from .transactions import committing, ending
 
 RunHere = Callable[[Statement, Parameters], Result]
@@ -108,6 +109,8 @@ def _write(
     transactions.check_usable()
     if is_fed(context, statement, footprint):
         return run_fed(context, statement, parameters)
+    if not can_coordinate(context, statement, footprint):  # The primary or the schema has just changed.
+        raise refusal("this write to a distributed table must run on the primary")
     if transactions.current is None and _needs_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
     if transactions.explicit is not None and is_primary(context):

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from ...sql.classify import StatementKind
 from ...sql.clauses import parse_create_table
 from ...sql.declared_types import as_duckdb
+from ...sql.explain import parse_explain
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import parse_copy, parse_insert
 from ...sql.several import restarts_identity
@@ -49,10 +50,20 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
     if footprint is None:
         is_read = statement.kind in _READS and bool(named(context, statement))
         return is_read and (is_primary(context) or not _draws(context, statement))
-    if not footprint.distributed or footprint.is_known or is_primary(context):
-        return bool(footprint.distributed)
-    needs_primary = footprint.locks_local or footprint.has_steps or _uses_sequence(context, statement)
-    return not needs_primary or is_fed(context, statement, footprint)
+    return bool(footprint.distributed) and (
+        can_coordinate(context, statement, footprint) or is_fed(context, statement, footprint)
+    )
+
+
+def can_coordinate(context: Context, statement: Statement, footprint: Footprint) -> bool:
+    """Whether this node has all that a write needs."""
+    if footprint.is_known or is_primary(context):
+        return True
+    if statement.kind is StatementKind.EXPLAIN_ROUTE or (
+        statement.kind is StatementKind.EXPLAIN and not parse_explain(statement.text).analyze
+    ):
+        return True
+    return not (footprint.locks_local or footprint.has_steps or _uses_sequence(context, statement))
 
 
 def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool:
@@ -67,8 +78,8 @@ def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool
 
 def _draws(context: Context, statement: Statement) -> bool:
     """Whether a statement that only reads would draw from a sequence. The query of others runs by itself."""
-    is_fed = statement.kind in (StatementKind.CREATE_TABLE, StatementKind.COPY_TO)
-    return not is_fed and context.at_primary.destinations.draws(context, statement.text)
+    has_query = statement.kind in (StatementKind.CREATE_TABLE, StatementKind.COPY_TO)
+    return not has_query and context.at_primary.destinations.draws(context, statement.text)
 
 
 def needs_handover(context: Context, statement: Statement) -> bool:

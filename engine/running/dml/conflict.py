@@ -23,15 +23,16 @@ from ...shards.definitions import keys_of
 from ...sql.constraints import with_columns
 from ...sql.determinism import is_replayable_expression
 from ...sql.insert import ConflictUpdate, InsertParts, parse_conflict
+from ...sql.lexer import significant
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .columns import Insertable
+from .columns import Insertable, insertable_columns
 from .job import without_returning
 from .keys.conflicts import keep_first
 from .merge import run_merge
 from .repeated import repeated_rows, tell_repeated
-from .replaying import own_names
+from .replaying import own_names, unsteady_defaults
 from .returned import in_order, without_mark
 
 
@@ -51,7 +52,10 @@ def computed_conflict(
 
     is_needed: it must for a reason of the caller's.
     """
-    if not is_needed and is_replayable_expression(without_returning(parts.tail), own_names(gateway)):
+    clause = without_returning(parts.tail)
+    if any(lexeme.upper == "DEFAULT" for lexeme in significant(clause)):
+        is_needed = is_needed or bool(unsteady_defaults(gateway, insertable_columns(gateway, table)))
+    if not is_needed and is_replayable_expression(clause, own_names(gateway)):
         return moving_conflict(table, parts)
     conflict = parse_conflict(parts.tail)
     if conflict is None:

@@ -149,15 +149,11 @@ def test_statements_do_what_they_do_in_duckdb(
         assert run(ours) == run(plain)
 
 
-def test_a_frame_is_joined_to_the_rows_that_change(opened: tuple[str, Connection], ours: Connection) -> None:
+def test_a_frame_is_joined_to_the_rows_that_change(ours: Connection) -> None:
     df = ARROW  # noqa: F841
     update = "UPDATE items SET name = df.name FROM df WHERE df.id = items.id"
-    if opened[0] == "groups":
-        with pytest.raises(NotSupportedError, match="a write to a distributed table cannot join views"):
-            ours.execute(update)
-    else:
-        assert ours.execute(update).rowcount == 2
-        assert ours.execute("FROM items ORDER BY id").fetchall() == [(1, "a"), (2, "x"), (3, None)]
+    assert ours.execute(update).rowcount == 2
+    assert ours.execute("FROM items ORDER BY id").fetchall() == [(1, "a"), (2, "x"), (3, None)]
 
 
 def test_a_failed_transaction_leaves_no_frame_behind(ours: Connection) -> None:

@@ -40,7 +40,7 @@ from ...context import Context
 from ...explaining import check_binds
 from ...reading.fragments import as_planned
 from ..connections.sessions import GroupSessions
-from ..names.naming import called_macro, texts_reached
+from ..names.naming import called_macro, calls_sequence, texts_reached
 from .binding import Binding, binds_the_same
 from .sampling import Samples
 from .statistics import GroupStatistics
@@ -188,7 +188,7 @@ def _routed(
     context: Context, tables: Sequence[GroupedTable], groups: Sequence[str], sql: str, parameters: Parameters
 ) -> Plan | None:
     """The plan that sends the text of a query to one group, if one has all that it needs."""
-    if called_macro(context, sql) is not None or "rowid" in sql:
+    if called_macro(context, sql) is not None or calls_sequence(sql) or "rowid" in sql:
         return None
     in_force = context.gateway.catalog
     catalog = planned_over(in_force, groups, context.temporaries, with_others=True)

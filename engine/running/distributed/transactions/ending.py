@@ -45,6 +45,8 @@ def is_about_groups(context: Context, statement: Statement) -> bool:
     sessions = context.group_sessions
     if sessions is not None and sessions.begun:
         return True
+    if sessions is not None and context.connections.transactions.keys.state().waiting:
+        return True  # A deferred check may still begin the transaction in a group.
     if not context.gateway.catalog.grouped or context.client.node:
         return False
     return PREFIX in statement.text or "SNAPSHOT" in statement.text.upper()
@@ -58,6 +60,7 @@ def transact(context: Context, statement: Statement) -> Result:
         case Commit(chain) if transaction is not None and is_active:
             return _commit(context, sessions, transaction, chain=chain)
         case Prepare(name) if transaction is not None and is_active:
+            context.connections.transactions.keys.finish()
             _check_prepares(sessions, transaction, name)
             sessions.roll_back()
         case Commit() | Rollback() | Prepare():

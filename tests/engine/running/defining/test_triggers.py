@@ -141,16 +141,11 @@ def test_they_stay_when_rows_get_another_place_but_not_in_groups(
     assert rows(session, "SELECT v FROM s.log") == [(2,)]
     with Database.open(shards=1) as group:
         database.gateway.groups = InProcess({"east": group})
-        session.execute("CREATE TABLE far (id INTEGER) SHARD BY HASH (id) ON GROUPS (east)")
         for sql in (
             "ALTER TABLE t SHARD BY HASH (id) ON GROUPS (east)",
             "ALTER TABLE s.log SHARD BY HASH (id) ON GROUPS (east)",
-            "CREATE TRIGGER k AFTER INSERT ON far DELETE FROM t",
-            "CREATE TRIGGER k AFTER DELETE ON t DELETE FROM far",
             "CREATE OR REPLACE TABLE s.log (id INTEGER) SHARD BY HASH (id) ON GROUPS (east)",
             "CREATE OR REPLACE TABLE s.log SHARD BY HASH (v) AS FROM s.log",
-            "WITH gone AS (DELETE FROM far RETURNING *) FROM gone",
-            "SELECT rowid FROM far",
         ):
-            assert error_of(session, sql).sqlstate in ("0A000", "2BP01", "42703"), sql
+            assert error_of(session, sql).sqlstate in ("0A000", "2BP01"), sql
         assert len(rows(session, LISTED)) == 2

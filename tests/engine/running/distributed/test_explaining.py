@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import NotSupportedError, ProgrammingError
+from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.session import Session
 from tests.engine.running.distributed.in_process import InProcess
 
@@ -84,9 +84,8 @@ def test_a_view_is_explained_by_what_it_reads(session: Session) -> None:
     assert "  groups: east, west" in lines(session, "EXPLAIN SELECT sum(n) FROM many")
 
 
-@pytest.mark.slow
-def test_a_change_of_another_table_is_not_made_here(session: Session) -> None:
-    session.execute("CREATE TABLE o (id BIGINT, v INT)")
-    with pytest.raises(NotSupportedError):
-        session.execute("EXPLAIN ANALYZE INSERT INTO o SELECT id + 1000, v FROM t")
-    assert session.execute("SELECT count(*) FROM t").fetchall() == [(100,)]
+def test_a_write_to_a_local_table_is_made_only_with_analyze(session: Session) -> None:
+    session.execute("CREATE TABLE here (id BIGINT)")
+    for explain, count in (("EXPLAIN", 0), ("EXPLAIN ANALYZE", 1000)):
+        session.execute(f"{explain} INSERT INTO here SELECT id FROM t")
+        assert session.execute("SELECT count(*) FROM here").fetchall() == [(count,)]

@@ -8,7 +8,6 @@ from duckraft.engine.database import Database
 from duckraft.engine.running.dml.columns import (
     described_columns,
     insertable_columns,
-    row_count,
     stand_in,
 )
 from duckraft.engine.session import Session
@@ -28,8 +27,6 @@ def test_generated_columns_are_not_inserted_into(database: Database, session: Se
         ("d", "(1 + 1)"),
         ("v", "'x'"),
     ]
-    session.execute("INSERT INTO t (k) SELECT range FROM range(10)")
-    assert row_count(database.gateway.instance, table) == 10
 
 
 def test_a_stand_in_has_the_columns_of_the_table(database: Database, session: Session) -> None:

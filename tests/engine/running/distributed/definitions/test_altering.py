@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.catalog.catalogs import Catalogs
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error, IntegrityError, NotSupportedError, OperationalError
+from duckraft.engine.errors import Error, IntegrityError, OperationalError
 from duckraft.engine.running.distributed.connections.sessions import GroupSessions
 from duckraft.engine.running.distributed.definitions import altering
 from duckraft.engine.running.distributed.definitions.altering import finish
@@ -145,11 +145,11 @@ def test_rows_that_one_group_refuses_leave_all_as_they_were(
     for sql, error in [
         ("ALTER TABLE t ALTER v SET NOT NULL", IntegrityError),
         ("ALTER TABLE t ALTER s TYPE INTEGER", Error),
-        ("CREATE UNIQUE INDEX i ON t (v)", NotSupportedError),
-        ("CREATE UNIQUE INDEX i ON t (id) WHERE v > 0", NotSupportedError),
-        ("ALTER TABLE t ADD UNIQUE (id, v) DEFERRABLE", NotSupportedError),
-        ("ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES t", NotSupportedError),
-        ("ALTER TABLE t ALTER id TYPE HUGEINT", NotSupportedError),
+        ("CREATE UNIQUE INDEX i ON t (v)", IntegrityError),
+        ("CREATE UNIQUE INDEX i ON t (v) WHERE v > 0", IntegrityError),
+        ("ALTER TABLE t ADD UNIQUE (v) DEFERRABLE", IntegrityError),
+        ("ALTER TABLE t ADD FOREIGN KEY (d) REFERENCES t", IntegrityError),
+        ("ALTER TABLE t ALTER id TYPE TINYINT", Error),
         ("ALTER TABLE t ADD COLUMN s INTEGER", Error),
     ]:
         with pytest.raises(error):

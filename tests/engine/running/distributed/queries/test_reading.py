@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.errors import DataError, IntegrityError, NotSupportedError, QueryCanceledError
+from duckraft.engine.errors import DataError, IntegrityError, QueryCanceledError
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.running.distributed.queries import sampling
 from tests.engine.running.distributed.both import Both, opened
@@ -77,16 +77,6 @@ def test_they_are_read_as_in_one_duckdb(both: Both) -> None:
     ):
         both.check(sql)
         assert tier in (None, both.session.context.execution.tier)
-
-
-def test_what_would_make_the_copies_differ_is_refused(both: Both) -> None:
-    for sql in (
-        "UPDATE nation SET name = uuid()",
-        "INSERT INTO nation (n) VALUES (1) ON CONFLICT DO UPDATE SET name = random()",
-        "CREATE TABLE x (a INTEGER, ts TIMESTAMP DEFAULT current_timestamp) REFERENCE ON GROUPS (east, west)",
-    ):
-        with pytest.raises(NotSupportedError, match="a different value"):
-            both.session.execute(sql)
 
 
 @pytest.fixture

@@ -34,6 +34,8 @@ def test_writes_leave_equal_copies(session: Session, groups: dict[str, Database]
         "INSERT OR REPLACE INTO copied (id) VALUES (6)",
         "INSERT OR REPLACE INTO copied BY NAME SELECT 7 AS id",
         "INSERT INTO copied VALUES (1, 1, 1) ON CONFLICT DO UPDATE SET v = DEFAULT",
+        "UPDATE copied SET v = random()",
+        "INSERT INTO copied (id) VALUES (1) ON CONFLICT DO UPDATE SET v = random()",
         "DELETE FROM copied WHERE id = 2",
         f"{MERGE} (id) VALUES (8)",
         f"{MERGE} VALUES (9, 0, DEFAULT)",
