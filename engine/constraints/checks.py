@@ -8,7 +8,7 @@ that it will read, all before it reads. A lock in a written group lasts until th
 failover, so it does not matter when the others end, and any node can coordinate.
 Promises: what is committed has no duplicate and no orphan, at any isolation level.
 Leaves to others: which values a statement has changed (`running/dml/keys/`), when checks run
-(`connections/key_checking.py`).
+(`gateway/connections/key_checking.py`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Which constraint a row would violate, told from DuckDB's message, which seldom names it.
 
 Promises: names are those of PostgreSQL, or the user's own; what is not certain is left out.
-Leaves to others: keys that duckraft keeps, whose errors say it themselves (`keys/checks.py`).
+Leaves to others: keys that duckraft keeps, whose errors say it themselves (`constraints/checks.py`).
 """
 
 from __future__ import annotations

@@ -112,7 +112,7 @@ def _is_at_primary(context: Context) -> bool:
 
 
 def _uses_sequence(context: Context, statement: Statement) -> bool:
-    """Whether a write draws from a sequence or restarts one, other than by `drawn_values.py`."""
+    """Whether a write draws from a sequence or restarts one, other than by `dml/drawn_values.py`."""
     if statement.kind in EXPLAINS:
         statement = explained(statement)
     text, kind, draws = statement.text, statement.kind, context.at_primary.destinations.draws

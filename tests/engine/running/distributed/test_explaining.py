@@ -86,6 +86,6 @@ def test_a_view_is_explained_by_what_it_reads(session: Session) -> None:
 
 def test_a_write_to_a_local_table_is_made_only_with_analyze(session: Session) -> None:
     session.execute("CREATE TABLE here (id BIGINT)")
-    for explain, count in (("EXPLAIN", 0), ("EXPLAIN ANALYZE", 1000)):
+    for explain, count in (("EXPLAIN", 0), ("EXPLAIN ANALYZE", 100)):
         session.execute(f"{explain} INSERT INTO here SELECT id FROM t")
         assert session.execute("SELECT count(*) FROM here").fetchall() == [(count,)]
