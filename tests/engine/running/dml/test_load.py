@@ -10,6 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import InternalError
+from duckraft.engine.participants import local
 from duckraft.engine.running.dml import load
 from duckraft.engine.session import Session
 from duckraft.engine.storage import views
@@ -179,13 +180,13 @@ def test_rows_wait_for_the_log_in_a_share_of_the_memory_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sizes: list[int] = []
-    arrow_rows = load.arrow_rows
+    arrow_rows = local.arrow_rows
 
     def noting(batches: list[pa.RecordBatch]) -> object:
         sizes.append(sum(batch.nbytes for batch in batches))
         return arrow_rows(batches)
 
-    monkeypatch.setattr(load, "arrow_rows", noting)
+    monkeypatch.setattr(local, "arrow_rows", noting)
     with Database.open(tmp_path, shards=8, threads=1, memory_limit="64MB") as database:
         session = database.session()
         session.execute(
