@@ -105,7 +105,7 @@ def test_rows_are_found_beside_system_tables(database: Database, session: Sessio
 def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for number in range(8):
+    for number in range(500, 508):  # Rows that bypass the memtable make it forget its keys.
         session.execute("INSERT INTO t VALUES (?, 1) ON CONFLICT DO NOTHING", [number])
     rows = duck.rows
     other = database.session()
