@@ -86,7 +86,7 @@ def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result
     words = [lexeme.upper for lexeme in rest]
     if words[:2] == ["SET", "REPLICATION"]:
         return set_mode(gateway, table, parse_replication(sql, found[1] + 2), rest[1].start + 1)
-    if _keeps_type(table, rest) and not Collations(lambda: connections.reader(None)).has(table):
+    if keeps_type(table, rest) and not Collations(lambda: connections.reader(None)).has(table):
         columns = with_declared(table.columns, table.columns, declared)
         if columns != table.columns:
             gateway.catalogs.publish(gateway.catalog.with_table(replace(table, columns=columns)))
@@ -178,7 +178,7 @@ def _renamed_column(rest: list[Lexeme]) -> tuple[str, str] | None:
     return None
 
 
-def _keeps_type(table: Table, rest: list[Lexeme]) -> bool:
+def keeps_type(table: Table, rest: list[Lexeme]) -> bool:
     """Whether it is `ALTER name TYPE VARCHAR(n)` of a column of texts, which have no length here."""
     words = [lexeme.text.upper() for lexeme in rest]
     column = 2 if words[1:2] == ["COLUMN"] else 1

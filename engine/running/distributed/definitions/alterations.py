@@ -21,7 +21,7 @@ from ....sql.statement import Statement
 from ....types import quote_identifier
 from ...context import Context
 from ...defining.added_unique import item_added
-from ...defining.alter import check_alteration
+from ...defining.alter import check_alteration, keeps_type
 from ...dml.unsteady import unsteady_call
 
 
@@ -30,7 +30,7 @@ def check(context: Context, one: GroupedTable, statement: Statement) -> None:
     table, rest = one.table, behind_name(statement.text)
     if (name := renamed_table(statement.text)) is not None and name.lower() != table.name.lower():
         check_name(context.gateway, table.schema, name, or_replace=False)
-    if rest and rest[0].upper == "ALTER":
+    if rest and rest[0].upper == "ALTER" and not keeps_type(table, rest):
         check_alteration(context.connections, table, statement.text, rest)
     is_computed = item_added(rest) is not None or any(lexeme.upper == "USING" for lexeme in rest)
     if table.is_reference and is_computed and (call := unsteady_call(rest)) is not None:
