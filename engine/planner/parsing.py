@@ -17,6 +17,7 @@ from sqlglot.dialects.duckdb import DuckDB
 from sqlglot.errors import SqlglotError
 
 from ..sql.lexer import Kind, Lexeme, scan, significant
+from ..sql.references import ENDS_CLAUSE
 
 DIALECT = "duckdb"
 # What sqlglot cannot parse is run by DuckDB as it stands: nothing that a user should be warned of.
@@ -33,38 +34,8 @@ _MOST_REPEATED = 10_000
 _OPENING = frozenset({"(", "[", "{", "CASE"})
 _CLOSING = frozenset({")", "]", "}", "END"})
 _BEFORE_CONDITION = frozenset({"WHERE", "ON", "AND", "OR", "("})
-_AFTER_CONDITION = frozenset(
-    {
-        *(
-            "AND",
-            "OR",
-            ")",
-            ",",
-            ";",
-            "WHERE",
-            "GROUP",
-            "HAVING",
-            "WINDOW",
-            "QUALIFY",
-            "ORDER",
-            "LIMIT",
-            "OFFSET",
-        ),
-        *(
-            "FETCH",
-            "UNION",
-            "EXCEPT",
-            "INTERSECT",
-            "SELECT",
-            "JOIN",
-            "INNER",
-            "LEFT",
-            "CROSS",
-            "SEMI",
-            "ANTI",
-        ),
-    }
-)
+_BEGINS_JOIN = frozenset({"JOIN", "INNER", "LEFT", "CROSS", "SEMI", "ANTI"})
+_AFTER_CONDITION = ENDS_CLAUSE | _BEGINS_JOIN | {"AND", "OR", ")", ",", ";", "SELECT"}
 _MOST_BOUNDARIES = 6
 """How many possible starts, and how many ends, of a condition are tried."""
 

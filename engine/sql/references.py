@@ -95,7 +95,7 @@ class _Level:
 _SOURCE, _TARGET, _PARENT = "source", "target", "parent"
 _OPEN, _CLOSE = frozenset("([{"), frozenset(")]}")
 _WITH_FROM = frozenset({"EXTRACT", "SUBSTRING", "TRIM", "OVERLAY"})
-_ENDS_CLAUSE = frozenset(
+ENDS_CLAUSE = frozenset(
     {
         *("WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "OFFSET", "WINDOW", "QUALIFY", "FETCH"),
         *("UNION", "EXCEPT", "INTERSECT", "DO"),
@@ -108,7 +108,7 @@ _BEFORE_TARGET = frozenset({"UPDATE", "TRUNCATE", "COPY", "LOCK", "VACUUM"})
 _BEFORE_SOURCE = frozenset(
     {"DESCRIBE", "SUMMARIZE", "SHOW", "PIVOT", "UNPIVOT", "PIVOT_WIDER", "PIVOT_LONGER"}
 )
-_BEGINS_QUERY = _BEFORE_SOURCE | {"SELECT", "FROM", "WITH", "VALUES", "TABLE"}
+BEGINS_QUERY = _BEFORE_SOURCE | {"SELECT", "FROM", "WITH", "VALUES", "TABLE"}
 _NO_NAMES = frozenset({"LATERAL", "ONLY", "ANALYZE", "ANALYSE", "FULL", "VERBOSE"})
 _NO_CALLS = frozenset(
     {"AND", "OR", "NOT", "IN", "CASE", "WHEN", "THEN", "ELSE", "BY", "ON", "LIKE", "BETWEEN"}
@@ -185,7 +185,7 @@ class _Reader:
             self._comma(level, index)
         elif word == ";":
             self._begin(level, _Clause.OTHER, index)
-        elif level.wants and word not in _BEGINS_QUERY:
+        elif level.wants and word not in BEGINS_QUERY:
             return self._relation(level, index)
         elif self._lexemes[index].kind in _NAMES and (before == "." or not self._keyword(level, index)):
             return self._name(level, index)
@@ -263,7 +263,7 @@ class _Reader:
         elif word in ("TABLE", "INTO") or (word, before) == ("WITH", "COLOCATE"):
             level.clause, level.wants = _Clause.OTHER, _TARGET
         elif (
-            (word in _ENDS_CLAUSE and before not in ("WITHIN", "AS"))
+            (word in ENDS_CLAUSE and before not in ("WITHIN", "AS"))
             or (word in ("SET", "VALUES") and level.clause is not _Clause.SELECT)
             or (word == "WHEN" and level.verb == "merge" and behind in ("MATCHED", "NOT"))
         ):

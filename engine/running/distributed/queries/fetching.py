@@ -17,6 +17,7 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ....errors import Error, ProgrammingError
 from ....gateway.composed import Composed, at_position, check, numbered_from
 from ....gateway.connections.transport import arrived
 from ....planner.analysis import TableRef, analyse
@@ -29,7 +30,7 @@ from ....sql.insert import parse_insert
 from ....sql.lexer import significant
 from ....sql.parameters import check_parameters, parameters_in
 from ....sql.reader import Reader
-from ....sql.references import Sort, references
+from ....sql.references import BEGINS_QUERY, Sort, references
 from ....sql.statement import Statement
 from ....storage import duck
 from ....storage.arriving import arriving
@@ -51,8 +52,6 @@ if TYPE_CHECKING:
     from ....catalog.model import Table
     from ....results.result import Result
     from ...context import Context
-
-_QUERIES = frozenset({"SELECT", "FROM", "WITH", "VALUES", "TABLE", "PIVOT", "UNPIVOT"})
 
 
 def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
@@ -119,18 +118,36 @@ def localized(
     """The text of a statement, with numbered parameters, over the rows that it needs. Raises errors.Error."""
     text = number_parameters(statement.text)
     check_parameters(text, parameters)
-    parts = parse_insert(text) if statement.kind is StatementKind.INSERT else None
-    if parts is not None and not (parts.is_values or parts.prefix or "rowid" in text.lower()):
-        start = parts.body_start + parts.body.rindex(parts.query)
-        with numbered_from(statement.text):  # The rewritten text would lose the position of a mistake.
-            check(context.connections.gateway, Composed(((parts.query, start),)), parameters)
-    with ExitStack() as stack, at_position(None):
+    with _error_position(context, statement, parameters), ExitStack() as stack, at_position(None):
         rewrite = _Rewrite(context, stack, parameters, target)
         if statement.kind is StatementKind.INSERT:
             text = rewrite.source(text)
         if target is None or not target.is_distributed:
             text = rewrite.tables(rewrite.subqueries(with_views(context, statement.in_words(text)).text))
         yield text
+
+
+@contextmanager
+def _error_position(context: Context, statement: Statement, parameters: Parameters) -> Iterator[None]:
+    """Restore the position of an error in an INSERT's query, if binding the user's text raises the same error.
+
+    Binding may also fail for a valid query: DuckDB reads the table to find the columns of a PIVOT.
+    """
+    try:
+        yield
+    except ProgrammingError as error:
+        is_insert = statement.kind is StatementKind.INSERT
+        parts = parse_insert(number_parameters(statement.text)) if is_insert else None
+        if parts is None or parts.is_values or parts.prefix:
+            raise
+        query = Composed(((parts.query, parts.body_start + parts.body.rindex(parts.query)),))
+        try:
+            with numbered_from(statement.text):
+                check(context.connections.gateway, query, parameters)
+        except Error as located:
+            if located.message == error.message:
+                raise located from None
+        raise
 
 
 class _Rewrite:
@@ -220,7 +237,7 @@ def _subqueries(text: str) -> list[tuple[int, int]]:
     reader, spans, index = Reader(text), [], 0
     while index < reader.end:
         behind = reader.closing(index) if reader.symbol(index) == "(" else None
-        if behind is not None and reader.word(index + 1) in _QUERIES:
+        if behind is not None and reader.word(index + 1) in BEGINS_QUERY:
             spans.append((reader.lexemes[index].end, reader.lexemes[behind].start))
             index = behind
         index += 1
