@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pyarrow as pa
@@ -36,7 +37,8 @@ class InProcess:
         ]
 
     def open_session(self, group: str, client: Client, _timeout_s: float) -> Any:
-        self.opened.append(_Session(self.databases[group], client))
+        as_node = replace(client, user="", identity="", node="coordinator")  # As `NodeGroups` does.
+        self.opened.append(_Session(self.databases[group], as_node))
         return self.opened[-1]
 
     def replicas(self, group: str) -> list[str]:
