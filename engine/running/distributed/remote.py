@@ -24,6 +24,7 @@ from ...participants.instants import with_values
 from ...participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
 from ...participants.markers import LOCKED, NUMBERED, REQUEST
 from ...participants.requests import decoded, encoded
+from ...results.lossless import lossless
 from ...results.opening import exactly
 from ...results.result import Result
 from ...shards.elsewhere import empty_table, numbered_view
@@ -32,7 +33,7 @@ from ...sql.lexer import significant
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...storage.arriving import arriving
-from ...storage.returning import run_returning
+from ...storage.returning import Kept, run_returning
 from ...storage.rows import HANDED_IN, ROWS_NAME, parts, without_views
 from ...types import Column, Parameters, Row, quote_identifier
 from .connections.at_once import at_once
@@ -213,9 +214,12 @@ class RemoteParticipant:
         """Run DML in a group. Its rows come back as those of a local shard would."""
         sessions, connections = self._sessions, self._context.connections
         wants, text = connections.wants_exact if returning else None, written_out(self._context.gateway, sql)
-        with closing(sessions.execute(group, text, parameters, arrow=wants and exactly)) as result:
+        arrow = lossless if wants is lossless else wants and exactly
+        with closing(sessions.execute(group, text, parameters, arrow=arrow)) as result:
             if wants is None or not result.comes_as_arrow:
                 rows = result.fetchall() if returning else []
+            elif wants is lossless:  # Its casts must come before Arrow, so the group has made them.
+                rows = Kept(result.fetch_arrow_table()).rows(has_mark=result.columns[-1].type == "UBIGINT")
             else:
                 columns = [Column(f"c{at}", one.type) for at, one in enumerate(result.columns)]
                 table = result.fetch_arrow_table().rename_columns([one.name for one in columns])

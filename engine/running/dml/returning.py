@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ...catalog.model import Table
-from ...results.opening import Always, WantsArrow
+from ...results import opening
+from ...results.opening import WantsArrow
 from ...results.result import Result
 from ...results.row_source import ARROW_BATCH_ROWS
 from ...sql.lexer import Kind, significant
@@ -33,7 +34,7 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
     starts = [at for at, lexeme in enumerate(lexemes) if lexeme.upper == "RETURNING"]
     if not starts:
         return None
-    if isinstance(wants, Always) and wants.is_exact and not wants.types:
+    if wants == opening.exactly:
         return as_arrow  # They go back into DuckDB, on another node.
     types = {column.name.lower(): column.type for column in table.columns} if table is not None else {}
     for lexeme in lexemes[starts[-1] + 1 :]:
