@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 from ..catalog.model import Catalog, Definition
 from ..lazy import dataclass
-from ..sql.bodies import Body, bodies
+from ..sql.bodies import Body, bodies, qualified, view_query
 from ..sql.names import folded
 from ..storage import duck
 from ..types import quote_identifier, quote_string
@@ -132,6 +132,19 @@ def fixed(connection: duck.Connection, names: KnownNames, known: Mentioning) -> 
         f"CREATE OR REPLACE MACRO {macro}({_WRITTEN}) AS TABLE {query}",
         f"{sql[: place.start]} SELECT * FROM {macro}({quote_string(shown)})",
     ]
+
+
+def query_of_view(catalog: Catalog, view: Definition) -> str:
+    """The query of a view, with the full names of the tables and views that it reads."""
+
+    def schema_of(name: str) -> str:
+        views = {one.key for one in catalog.definitions if one.kind == "VIEW"}
+        for schema in (view.schema.lower(), "main"):
+            if catalog.listed_table(schema, name) or ("VIEW", schema, name.lower()) in views:
+                return schema
+        return ""
+
+    return qualified(view_query(view.sql), schema_of)
 
 
 def _with_full_names(

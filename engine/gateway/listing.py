@@ -11,10 +11,11 @@ Leaves to others: lists of tables, which `user_catalog.py` has right wherever th
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 
-from ..catalog.model import KeyKind
+from ..catalog.model import KeyKind, Table
 from ..shards.elsewhere import defining_table
-from ..shards.names import shard_table
+from ..shards.names import shard_table, user_table
 from ..sql.lexer import Kind, Lexeme, significant
 from ..sql.names import name_at
 from ..sql.remembering import by_text
@@ -37,7 +38,11 @@ _STORAGE = {
 }
 
 
-def listing_sql(gateway: Gateway, sql: str) -> str | None:
+Fetch = Callable[[Table, str], str]
+"""Gives the rows of a call, such as `pragma_storage_info('t')`, in all groups of a distributed table."""
+
+
+def listing_sql(gateway: Gateway, sql: str, fetch: Fetch = lambda _, call: call) -> str | None:
     """The statement for the gateway in the place of one that would show its view; None for every other statement."""
     if not _may_list(sql):
         return None
@@ -48,7 +53,7 @@ def listing_sql(gateway: Gateway, sql: str) -> str | None:
     pieces: list[str] = []
     position = 0
     for index in range(len(lexemes)):
-        found = _described(gateway, lexemes, index) or _asked(gateway, lexemes, index)
+        found = _described(gateway, lexemes, index) or _asked(gateway, lexemes, index, fetch)
         if found is not None:
             start, end, text = found
             pieces += [sql[position:start], text]
@@ -99,7 +104,7 @@ def _described(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int
     return lexemes[index].start, lexemes[found[1] - 1].end, text
 
 
-def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int, int, str] | None:
+def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int, fetch: Fetch) -> tuple[int, int, str] | None:
     """The span of `pragma_table_info('name')` or the like, and what is asked of the shards instead."""
     word = lexemes[index].upper
     if word not in _OF_A_TABLE and word not in _STORAGE:
@@ -109,7 +114,7 @@ def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int, in
     name = lexemes[index + 2]
     bare = name.text[1:-1].replace("''", "'") if name.kind is Kind.STRING else name.identifier
     found = name_at(significant(bare), 0)
-    text = _about(gateway, found[0], word) if found is not None else None
+    text = _about(gateway, found[0], word, fetch) if found is not None else None
     if text is None:
         return None
     is_whole = index > 0 and lexemes[index - 1].upper in ("PRAGMA", "CALL")
@@ -119,20 +124,19 @@ def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int, in
     return lexemes[index].start, lexemes[index + 3].end, text
 
 
-def _about(gateway: Gateway, name: tuple[str, ...], word: str) -> str | None:
+def _about(gateway: Gateway, name: tuple[str, ...], word: str, fetch: Fetch) -> str | None:
     """What is asked instead: another call or, in parentheses, a query. None for a name that is no table of ours."""
+    table = gateway.find_placed(name)
+    if table is None:
+        return None
+    if word in _STORAGE and table.is_distributed:
+        return f"(FROM {fetch(table, f'{_STORAGE[word]}({quote_string(user_table(table))})')})"
     if word in _STORAGE:
-        table = gateway.find_table(name)
-        if table is None:
-            return None
         shards = [
             f"FROM system.main.{_STORAGE[word]}({quote_string(shard_table(table, number))})"
             for number in range(table.strategy.shard_count)
         ]
         return f"({' UNION ALL '.join(shards)})"
-    table = gateway.find_listed(name)
-    if table is None:
-        return None
     quoted = quote_string(defining_table(table))
     marks, primary = _marks(gateway, name), _kept_columns(gateway, name, KeyKind.PRIMARY)
     if word == "PRAGMA_SHOW" and marks:

@@ -89,8 +89,6 @@ def as_block(query: Query, select: exp.Expr, binder: Binder, moving: Moving | No
     whole = aligned(sharded, query.conditions)
     if not whole and moving is None:
         return "its tables are not joined on their shard keys"
-    if whole and moving is not None and any(moving.is_here(ref.table) for ref in sharded):
-        return "its tables are already stored where the rows are gathered"
     trouble = function_trouble(select, binder)
     if whole:
         trouble = _join_trouble(select, own, frozenset()) or trouble
@@ -104,9 +102,7 @@ def as_block(query: Query, select: exp.Expr, binder: Binder, moving: Moving | No
 
     def anchored(stay: Sequence[TableRef]) -> Anchored | None:
         staying = [ref for ref in own if ref in stay]
-        if not staying or leavings.moving.is_here(staying[0].table):
-            return None
-        return _shards(select, staying, routes)
+        return _shards(select, staying, routes) if staying else None
 
     placing = place(leavings, sharded, anchored, lambda everywhere: _join_trouble(select, own, everywhere))
     if isinstance(placing, str):

@@ -84,7 +84,7 @@ def _is_about(
 def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple[type, ...]) -> bool:
     """Whether it has only columns of `ref`, constants, and operators of these kinds."""
     if isinstance(node, exp.Column):
-        return resolve(analysis, ref.scope, node) is ref
+        return resolve(analysis, ref.scope, node) is ref or _is_unambiguous(ref, node)
     if all(isinstance(part, _CONSTANT) for part in node.walk()):
         return True
     if node.is_leaf():  # Such as CURRENT_TIMESTAMP.
@@ -93,6 +93,24 @@ def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple
         return False
     return isinstance(node, kinds) and all(
         _consists_of(analysis, ref, child, kinds) for child in node.iter_expressions()
+    )
+
+
+def _is_unambiguous(ref: TableRef, column: exp.Column) -> bool:
+    """Whether a bare name in a WHERE is a column of `ref`: DuckDB would refuse it if another relation had it too."""
+    name, joins = column.name.lower(), list(ref.scope.find_all(exp.Join))
+    if (
+        column.table
+        or name not in ref.column_names
+        or not isinstance(column.find_ancestor(exp.Where, exp.Join), exp.Where)
+    ):
+        return False
+    return not any(
+        join.method
+        or join.kind.upper() in ("SEMI", "ANTI")
+        or join.args.get("pivots")
+        or any(shared.name.lower() == name for shared in join.args.get("using") or ())
+        for join in joins
     )
 
 

@@ -9,7 +9,6 @@ Promises: whatever DuckDB accepts is accepted.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 
 from sqlglot import exp
 
@@ -44,17 +43,19 @@ def needed_columns(table: Table, mentioned: frozenset[str] | None) -> str:
     return ", ".join(quote_identifier(name) for name in needed or [table.columns[0].name])
 
 
-def mentioned_names(analysis: Analysis) -> frozenset[str] | None:
+def mentioned_names(
+    analysis: Analysis, is_harmless: Callable[[exp.Star], bool] | None = None
+) -> frozenset[str] | None:
     """Every name in a statement, in lower case; None if it may mean columns that it does not name.
 
     It is the statement's words that count, not what they mean in it: a name too many costs a little, one too few would
-    be wrong.
+    be wrong. is_harmless: whether a star uses no column of a table, if the caller knows better.
     """
     root = analysis.root
     if not isinstance(root, (exp.Select, exp.SetOperation, exp.Pivot)):
         return None
     for node in root.find_all(exp.Star, exp.Pivot, exp.Join, exp.Anonymous, exp.Columns):
-        if isinstance(node, exp.Star) and not _means_no_column(node):
+        if isinstance(node, exp.Star) and not (is_harmless or _means_no_column)(node):
             return None
         if isinstance(node, exp.Columns) or (isinstance(node, exp.Pivot) and not _names_its_columns(node)):
             return None
@@ -85,12 +86,21 @@ def _names_its_columns(pivot: exp.Pivot) -> bool:
 
 
 def _means_no_column(star: exp.Star) -> bool:
-    """Whether it only asks for rows, as in `count(*)` and `EXISTS (SELECT * FROM …)`, or for those of subqueries."""
+    """Whether it only asks for rows, or for the columns of subqueries."""
+    around = star.parent
+    return asks_for_rows(star) or (
+        isinstance(around, exp.Select)
+        and not any(
+            REF in table.meta and table.parent_select is around for table in around.find_all(exp.Table)
+        )
+    )
+
+
+def asks_for_rows(star: exp.Star) -> bool:
+    """Whether it is that of `count(*)` or `EXISTS (SELECT * FROM …)`."""
     around = star.parent
     if not isinstance(around, exp.Select):
         return isinstance(around, exp.Count)
-    if not any(REF in table.meta and table.parent_select is around for table in around.find_all(exp.Table)):
-        return True
     parts = {name for name, value in around.args.items() if value}
     is_plain = parts <= {"expressions", "from_", "joins", "where"} and not any(star.args.values())
     return is_plain and isinstance(around.parent, exp.Exists)
@@ -169,16 +179,6 @@ def _shielded(fragment: Fragment, alias: str | None) -> tuple[str | FragmentSlot
     """A fragment into whose scans nothing is pushed."""
     named = "" if alias is None else f" AS {quote_identifier(alias)}"
     return "(WITH shielded AS MATERIALIZED ", FragmentSlot(fragment), f" FROM shielded){named}"
-
-
-def with_copies(plan: Plan, tables: Sequence[Table], texts: Sequence[Analysis | None]) -> Plan:
-    """The plan with a copy of each of these tables. texts: the queries that may read them; None if not analyzed."""
-    names = [text and mentioned_names(text) for text in texts]
-    mentioned = None if None in names else frozenset(name for some in names for name in some or ())
-    reason = "the coordinator reads a copy of the table"
-    routes = [TableRoute(one, one.name, tuple(range(one.strategy.shard_count)), reason) for one in tables]
-    copies = tuple(table_fragment(f"copy_{at}", route, mentioned) for at, route in enumerate(routes, 1))
-    return replace(plan, routes=(*plan.routes, *routes), reads_more=True, copies=copies)
 
 
 def over_views(text: str, version: int, reason: str) -> Plan:

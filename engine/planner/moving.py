@@ -51,15 +51,12 @@ class Moving:
 
     stays: whether the rows of a table must not move, because moving would change what they mean. allowed: the
     strategies that may be chosen. The cheapest is; but without GATHER, whatever else is possible comes before it. That
-    is for tests. is_here: whether a table's rows are where those of the others are gathered, and not with any of them.
-    has_views: whether a text that is not planned can run over views of all tables.
+    is for tests.
     """
 
     statistics: Statistics
     stays: Callable[[Table], bool]
     allowed: frozenset[JoinStrategy] = frozenset(JoinStrategy)
-    is_here: Callable[[Table], bool] = lambda _: False
-    has_views: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +148,7 @@ class Leavings:
 
     def gathered_bytes(self, refs: Sequence[TableRef]) -> int:
         """About how many bytes move if all these references come to the gateway."""
-        leaving = [self.leaving(ref, "", 1) for ref in refs if not self.moving.is_here(ref.table)]
+        leaving = [self.leaving(ref, "", 1) for ref in refs]
         return sum(each.bytes + each.before for each in leaving)
 
     def _estimate(self, ref: TableRef, select: str = "") -> Estimate:
@@ -187,7 +184,7 @@ class Leavings:
 
     def _reducing(self, ref: TableRef) -> list[Link]:
         """The links whose sources' keys tell which rows of `ref` matter, directly or by way of other references."""
-        if ref.table.is_reference or self.moving.is_here(ref.table):
+        if ref.table.is_reference:
             return []
         found = [link for link in self._links if link.target is ref]
         for known in found:  # It grows.

@@ -181,7 +181,7 @@ def _number(ref: TableRef, stays: TableRef, columns: Sequence[str]) -> str:
 def _into_buckets(leavings: Leavings, refs: Sequence[TableRef]) -> dict[TableRef, Move] | None:
     """Every table repartitioned by columns that the join equates, on as many shards as the first table has."""
     columns = _common_columns(leavings.conditions.links, refs)
-    if columns is None or leavings.moving.is_here(refs[0].table):
+    if columns is None:
         return None
     kinds = {type_of(ref, column) for ref, column in columns.items()}
     kind = kinds.pop() if len(kinds) == 1 else "HUGEINT"

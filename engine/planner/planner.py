@@ -10,15 +10,12 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
-from itertools import pairwise
 
 from sqlglot import exp
 
 from ..catalog.model import Catalog, UniqueKey
 from ..lazy import dataclass
 from ..sql.fingerprint import number_parameters
-from ..sql.lexer import significant
 from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse
 from .binder import Binder
@@ -27,11 +24,10 @@ from .gather import Replacement, gather, over_views
 from .mergeable import are_hidden
 from .moving import Leavings, Moving
 from .nested import push_subqueries
-from .parsing import DIALECT, condition_span
 from .plan import Plan, TableRoute
+from .portability import portable_in
 from .pruning import prune, prune_by_key
 from .query import Query
-from .rewrite.names import is_repeatable
 from .rewrite.rules import rewrite
 from .route import RefRouter, routers, single_shard
 from .split import split
@@ -91,7 +87,7 @@ def plan_query(
     version = catalog.version
     if not catalog.tables and not _SYSTEM.search(text):
         return Planned(Plan(Tier.LOCAL, "there are no tables", (), version), text, None)
-    analysis = analyse(text, catalog, must=moving is not None and not moving.has_views)
+    analysis = analyse(text, catalog)
     if analysis is None:
         return Planned(
             over_views(text, version, "the query is not analyzed: DuckDB runs it unchanged"), text, None
@@ -241,36 +237,13 @@ def _gathered(
     analysis = query.analysis
     leaving = None
     if moving is not None:
-        is_faithful = binder.same_meaning(analysis.text, analysis.root.sql(dialect=DIALECT))
-        leaving = Leavings(query, moving, partial(_portable, analysis.text, binder, is_faithful)).gathered
+        leaving = Leavings(query, moving, portable_in(analysis, binder)).gathered
     plan = gather(analysis, query.routes, catalog.version, reason, pushed, leaving)
     if _shows_its_text(analysis):
         columns = binder.describe(analysis.text)
         if columns is not None:
             plan = replace(plan, names=tuple(column.name for column in columns))
     return Planned(plan, analysis.text, None)
-
-
-def _portable(text: str, binder: Binder, is_faithful: bool, condition: exp.Expr) -> exp.Expr | None:
-    """As `filters.Portable`. Unless sqlglot writes the statement back faithfully, that is the user's own text."""
-    if not is_repeatable(condition, binder):
-        return None
-    if is_faithful:
-        return condition
-    if (span := condition_span(text, condition)) is None:
-        return None
-    start, end = span
-    lexemes = significant(text[start:end])
-    own = f"({text[start + lexemes[0].start : start + lexemes[-1].end]})"
-    # sqlglot renames functions, and may give an operator another precedence than DuckDB does.
-    called = (
-        binder.functions().get(name.identifier.lower())
-        for name, after in pairwise(lexemes)
-        if after.text == "("
-    )
-    if any(one and (one.kind == "macro" or not one.consistent) for one in called):
-        return None
-    return exp.Var(this=own) if binder.same_meaning(text, f"{text[:start]} {own} {text[end:]}") else None
 
 
 def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:

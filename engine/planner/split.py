@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from enum import Enum
-from math import ceil
 from typing import Any
 
 from sqlglot import exp
@@ -25,7 +24,7 @@ from .analysis import TableRef
 from .binder import Binder
 from .block import Block, as_block, render
 from .mergeable import Kinds, TwoSteps, telling_arguments, two_steps
-from .moving import Leavings, Moving, dearer_than_gathering
+from .moving import Moving, dearer_than_gathering
 from .parsing import DIALECT
 from .plan import Fragment, FragmentSlot, Piece, Plan
 from .query import Query
@@ -94,10 +93,6 @@ def push_block(
     if moving is not None and (block.placing is not None or shape is Shape.ALL_ROWS):
         moved = block.placing.moved_bytes if block.placing is not None else 0
         rows = _answered_rows(block, grouping, binder)
-        if not moving.has_views and not grouping.is_aggregated and shape is Shape.ALL_ROWS:
-            # DuckDB knows nothing of these tables: a join is taken to keep the rows of the largest.
-            known = Leavings(query, moving)
-            rows = max(rows, *(ceil(known.rows(ref)) for ref in block.own_refs))
         dear = dearer_than_gathering(moving, moved, block.gathered_bytes, rows, columns)
         if dear is not None:
             return dear

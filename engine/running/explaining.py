@@ -67,7 +67,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
     parts = parse_explain(sql)
     executed = prepared.unfolded(context, sql, parts.body_start, parameters)
     if executed is not None:
-        return explain(context, statement.in_words(executed[0]), executed[1])
+        return context.run(*executed)
     body = sql[parts.body_start :]
     inner = Statement(body)
     if inner.kind is StatementKind.EMPTY:
@@ -247,25 +247,26 @@ def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
     if parts.format == "text":
         tree = None if values["tier"] == "other" else values
         return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=tree)
-    if parts.format == AS_SQL:
-        raise NotSupportedError(
-            "EXPLAIN (SQL) is not supported for distributed tables", hint="Omit the SQL option."
-        )
     if parts.format != "json":
         from ..planner.drawing import drawn
 
-        # Only DuckDB has these formats, and who asks for them expects its columns.
-        row = ("analyzed_plan" if parts.analyze else "physical_plan", drawn(values, parts.format))
-        return Result([Column("explain_key", _TEXT), Column("explain_value", _TEXT)], "EXPLAIN", rows=[row])
+        return keyed_plan("analyzed_plan" if parts.analyze else "physical_plan", drawn(values, parts.format))
     text = json.dumps(values, ensure_ascii=False, indent=2)
     return Result([Column("plan", "JSON")], "EXPLAIN", rows=[(text,)])
+
+
+def keyed_plan(key: str, plan: str) -> Result:
+    """A plan in a format that only DuckDB has, with DuckDB's columns."""
+    return Result(
+        [Column("explain_key", _TEXT), Column("explain_value", _TEXT)], "EXPLAIN", rows=[(key, plan)]
+    )
 
 
 def explain_route(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """EXPLAIN ROUTE: one row for each shard of each table that the statement can touch."""
     executed = prepared.unfolded(context, statement.text, statement.body_start, parameters)
     if executed is not None:
-        return explain_route(context, statement.in_words(executed[0]), executed[1])
+        return context.run(*executed)
     body = statement.text[statement.body_start :]
     inner = Statement(body)
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):

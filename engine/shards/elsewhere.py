@@ -46,13 +46,13 @@ def defining_table(table: Table) -> str:
 
 
 def numbered_name(table: Table) -> str:
-    """The name of `numbered_view` in its schema."""
+    """The name of `numbered_view`. That is in the schema `main`, where a temporary view can take its place."""
     return f"{rows_name(table)} with rowid"
 
 
 def numbered_view(table: Table) -> str:
     """The view by which a query reads a distributed table with `rowid` as its last column."""
-    return f"{quote_identifier(table.schema)}.{quote_identifier(numbered_name(table))}"
+    return f"main.{quote_identifier(numbered_name(table))}"
 
 
 def with_rowid(table: Table) -> Table:

@@ -1,12 +1,15 @@
-"""Where the queries and expressions stand that a CREATE VIEW or CREATE MACRO keeps."""
+"""The queries and expressions that a CREATE VIEW or CREATE MACRO stores."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 
 from ..lazy import dataclass
+from ..types import quote_identifier, quote_string
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .reader import Reader
+from .references import Reference, Sort, references
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +43,62 @@ def view_body(text: str) -> Body | None:
     lexemes = significant(text)
     index = _next_as(lexemes, 0)
     return None if index is None else _body(lexemes, index + 1, len(lexemes), is_query=True)
+
+
+def view_query(text: str) -> str:
+    """The query of a CREATE VIEW, with the names that the view gives its columns."""
+    reader, body = Reader(text), view_body(text)
+    if body is None:
+        return text
+    query, head = text[body.start : body.end], range(reader.find(0, "AS", "WITH") or 0)
+    names = reader.piece(next((at for at in head if reader.symbol(at) == "("), head.stop), head.stop)
+    return query if names is None else f"SELECT * FROM ({query}) AS duckraft{names.text}"
+
+
+def qualified(query: str, schema_of: Callable[[str], str]) -> str:
+    """A query with a schema before the bare name of each relation, so that no CTE around it can hide one."""
+    for one in reversed(references(significant(query)).names):
+        if one.sort is Sort.RELATION and len(one.name) == 1 and (schema := schema_of(one.name[0])):
+            name = f"{quote_identifier(schema)}.{quote_identifier(one.name[0])}"
+            query = query[: one.start] + (quote_string(name) if one.in_string else name) + query[one.end :]
+    return query
+
+
+def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
+    """A call of a macro as a query; None unless it passes a constant to each parameter, by position."""
+    found, parameters, values = macro_bodies(definition), _listed(definition), _listed(caller[call.end :])
+    are_plain = all(len(one) == 1 for one in parameters) and all(map(_is_constant, values))
+    if len(found) != 1 or len(parameters) != len(values) or not are_plain:
+        return None
+    given = {name.identifier.lower(): value for (name,), value in zip(parameters, values, strict=True)}
+    query = ("" if found[0].is_query else "SELECT ") + definition[found[0].start : found[0].end]
+    names = {one.start for one in references(significant(query)).names}
+    for before, word in reversed(list(pairwise(significant(query)))):
+        is_parameter = (
+            word.kind in (Kind.WORD, Kind.QUOTED) and before.text != "." and word.start not in names
+        )
+        if is_parameter and (value := given.get(word.identifier.lower())):
+            text = f"({value[0].text} {value[1].text})" if value[1:] else value[0].text
+            query = query[: word.start] + text + query[word.end :]
+    return query
+
+
+def _listed(text: str) -> list[list[Lexeme]]:
+    """The items in the first parentheses of a text."""
+    reader = Reader(text)
+    opening = next(at for at in range(reader.end) if reader.symbol(at) == "(")
+    return [
+        reader.lexemes[start:end] for start, end in reader.listed(opening + 1, reader.closing(opening) or 0)
+    ]
+
+
+def _is_constant(value: Sequence[Lexeme]) -> bool:
+    """Such as `$1`, `-1` or `DATE '2026-01-01'`."""
+    return (
+        0 < len(value) <= 2
+        and value[-1].kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
+        and value[0].text != "#"
+    )
 
 
 def macro_bodies(text: str) -> list[Body]:

@@ -52,12 +52,13 @@ class Reference:
 class References:
     """items: the spans of the columns of each SELECT and RETURNING.
 
-    queries: the strings that `query()` runs.
+    queries: the strings that `query()` runs. computes_names: whether it reads a relation whose name is not a literal.
     """
 
     names: list[Reference] = field(default_factory=list)
     items: list[tuple[int, int]] = field(default_factory=list)
     queries: list[Lexeme] = field(default_factory=list)
+    computes_names: bool = False
 
 
 class _Clause(Enum):
@@ -123,6 +124,9 @@ _IN_STRINGS = {
     ),
 }
 """Functions whose first argument is a name."""
+_READ_BY_NAME = frozenset(
+    {"QUERY", "QUERY_TABLE", "HISTOGRAM", "HISTOGRAM_VALUES", "JSON_EXECUTE_SERIALIZED_SQL"}
+)
 
 
 def references(lexemes: list[Lexeme], start: int = 0, *, has_columns: bool = False) -> References:
@@ -388,4 +392,7 @@ class _Reader:
             if not is_list or self._word(index + 1) != ",":
                 break
             index += 2
+        if reference.is_source and function in _READ_BY_NAME:
+            is_literal = self._word(index + 1) in (",", ")", "]") and self._lexemes[index].kind is Kind.STRING
+            self._found.computes_names |= not (is_literal and function.startswith("QUERY"))
         self._found.names.append(reference)

@@ -128,7 +128,7 @@ def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
     gateway = context.gateway
     if len(name) > 1 and name[-2].lower() == HOME and not gateway.has_schema(HOME):
         name = ("main", name[-1])
-    table = gateway.find_table(name)
+    table = gateway.find_listed(name)
     if table is None:
         return None
     text = sql[lexemes[start].start : lexemes[end - 1].end]

@@ -40,10 +40,9 @@ from .explaining import explain
 from .footprint import Footprint, footprint_of
 from .names.naming import EXPLAINS, named
 from .names.own_types import written_out
-from .names.views import with_views
 from .queries import reading
 from .queries.feeding import run_fed
-from .queries.fetching import localized
+from .queries.fetching import localized, run_listing
 from .remote import attach
 from .routing import can_coordinate, is_fed
 from .transactions import committing, ending
@@ -74,7 +73,6 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
 
 
 def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
-    statement = with_views(context, statement)
     found = named(context, statement)
     if not found:
         return None
@@ -91,6 +89,8 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
     with _guarded(context, sessions, statement, writes=False):
         if statement.kind in EXPLAINS:
             return explain(context, sessions, found, statement, parameters)
+        if (listed := run_listing(context, statement.text, parameters)) is not None:
+            return listed
         if statement.kind is not StatementKind.QUERY:
             with localized(context, statement, parameters, None) as text:
                 return run_here(statement.in_words(text), parameters_in(text, parameters))

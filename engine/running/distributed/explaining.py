@@ -9,23 +9,27 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...errors import NotSupportedError
 from ...gateway.composed import at_position, part_of_statement
 from ...gateway.recording import recording
 from ...planner.costs import Costs
 from ...planner.explain import explain as lines_of
 from ...planner.explain import values_of
+from ...planner.plan import Fragment
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
+from ...shards.names import user_table
 from ...sql.classify import StatementKind
-from ...sql.explain import ExplainParts, parse_explain
+from ...sql.clauses import parse_create_table
+from ...sql.explain import AS_SQL, ExplainParts, parse_explain
 from ...sql.locking import without_row_locks
 from ...sql.statement import Statement
 from ...types import Parameters, Row
 from ..context import Context
-from ..explaining import check_binds, group_routes, routes_result, told
+from ..explaining import check_binds, group_routes, keyed_plan, routes_result, told
+from ..reading.row_numbers import with_rowids
 from .names.naming import explained
 from .queries.planning import plan_over
 from .queries.reading import run_plan
@@ -41,20 +45,21 @@ def explain(
     tables: Sequence[GroupedTable],
     statement: Statement,
     parameters: Parameters,
-) -> Result:
-    """Report how a query of these tables runs. Raises errors.Error."""
+) -> Result | None:
+    """Report how a query of these tables runs; None for a statement without one. Raises errors.Error."""
     inner = explained(statement)
     start = len(statement.text) - len(inner.written)
     if inner.kind is StatementKind.ROW_LOCKS:
         inner = Statement(without_row_locks(inner.text))
-    if inner.kind is not StatementKind.QUERY:
-        raise NotSupportedError(
-            f"EXPLAIN is not supported for this {inner.kind.value.upper()} with a distributed table",
-            hint="Run EXPLAIN on its query, which is executed first with the same plan.",
-        )
+    is_query = inner.kind is StatementKind.QUERY
     if statement.kind is StatementKind.EXPLAIN_ROUTE:
-        return _explain_route(context, sessions, tables, inner, start, parameters)
-    return _explain_query(context, sessions, tables, inner.text, parameters, parse_explain(statement.text))
+        return _explain_route(context, sessions, tables, inner, start, parameters) if is_query else None
+    parts = parse_explain(statement.text)
+    if inner.kind is StatementKind.CREATE_TABLE and not parts.analyze:
+        create = parse_create_table(inner.text)
+        parts = replace(parts, body_start=start + create.query_start)
+        return _explain_query(context, sessions, tables, create.query or "", parameters, parts)
+    return _explain_query(context, sessions, tables, inner.text, parameters, parts) if is_query else None
 
 
 def _explain_query(
@@ -65,10 +70,13 @@ def _explain_query(
     parameters: Parameters,
     parts: ExplainParts,
 ) -> Result:
+    body = with_rowids(context, body)
     check_binds(context, body, parts.body_start, parameters)
     start = time.perf_counter()
     found = plan_over(context, sessions, tables, body, parameters, is_explained=True)
     plan = found.plan
+    if parts.format == AS_SQL:
+        return keyed_plan("sql", plan.merge_sql(_inlined) or body)
     planned, costs = time.perf_counter(), None
     if parts.analyze:
         count = 0
@@ -90,6 +98,11 @@ def _explain_query(
     if read:
         lines.insert(2, f"  groups: {', '.join(read)}")
     return told(lines, values_of(plan, body, name_of, costs), parts)
+
+
+def _inlined(fragment: Fragment) -> str:
+    """A fragment as a subquery over whole tables."""
+    return f"({fragment.sql(user_table, lambda move: _inlined(move.source))})"
 
 
 def _explain_route(

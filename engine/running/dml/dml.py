@@ -31,6 +31,7 @@ from ...planner.comparison import Constant, constant_of
 from ...planner.conditions import Conditions, collect
 from ...planner.plan import TableRoute
 from ...planner.route import routers
+from ...planner.target_keys import target_ref
 from ...planner.unique_keys import OfColumn, named_key
 from ...results.result import Result
 from ...shards.names import user_table
@@ -255,7 +256,7 @@ def planned_change(gateway: Gateway, sql: str, parameters: Parameters) -> Planne
     if parts is None or table is None:
         return None
     analysis = analyse(text, gateway.placed)
-    target = _target(analysis) if analysis is not None else None
+    target = target_ref(analysis) if analysis is not None else None
     if analysis is not None and target is None and len(parts.target) == 1:
         return None  # A common table expression has the table's name, and cannot be changed.
     if analysis is None or target is None or target.table is not table:
@@ -299,12 +300,6 @@ def _assigned(analysis: Analysis, parts: ChangeParts) -> dict[str, Constant | No
 
 def _whole(table: Table, name: str, reason: str) -> TableRoute:
     return TableRoute(table, name, _all_shards(table), reason)
-
-
-def _target(analysis: Analysis) -> TableRef | None:
-    """The table that an UPDATE or DELETE changes, if it is one of the catalog."""
-    node = analysis.root.this
-    return next((ref for ref in analysis.refs if ref.node is node), None)
 
 
 def _why_not_alone(

@@ -100,7 +100,7 @@ def _read(
 def _filled(gateway: Gateway, text: str) -> Sequence[Column]:
     """The columns that an INSERT fills with those of a file, one after the other; none if it does not do just that."""
     parts = parse_insert(text)
-    table = None if parts is None else gateway.find_table(parts.name)
+    table = None if parts is None else gateway.find_listed(parts.name)
     if parts is None or table is None or parts.by_name:
         return ()
     start = _ALL_OF_IT.match(parts.query)

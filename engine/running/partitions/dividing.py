@@ -26,7 +26,6 @@ from ...types import Column, Parameters
 from ..distributed.connections.home import takes_part
 from ..distributed.names.naming import named
 from ..distributed.names.own_types import written_out
-from ..distributed.names.views import with_all_views
 from ..dml import temporary
 from ..forwarding import forwarding
 from ..permitting import permission
@@ -35,6 +34,7 @@ from .addresses import addresses
 from .keepers import Keepers, keep_at_home, keep_in_groups
 from .reading import Ticket, WholeAnswer
 from .snapshots import WHOLE, DefinitionsChangedError
+from .views import with_all_views
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -33,7 +33,7 @@ from ...planner.plan import Fragment, Move, Plan
 from ...results.opening import Opening, WantsArrow
 from ...results.result import Result
 from ...shards.binding import attached_sql, rows_name, union_of
-from ...shards.elsewhere import empty_table
+from ...shards.elsewhere import ROWID, empty_table, numbered_name
 from ...shards.names import shard_table
 from ...sql.parameters import check_parameters, parameters_in
 from ...storage import duck
@@ -161,8 +161,8 @@ class Streams:
             kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
         bound = {fragment.name: self._bound(fragment, kept) for fragment in fragments}
         for copy in plan.copies:
-            self._substitute(copy, self._collated(copy, bound[copy.name]))
-        return plan.merge_sql(lambda fragment: self._collated(fragment, bound[fragment.name]))
+            self._substitute(copy, bound[copy.name])
+        return plan.merge_sql(lambda fragment: bound[fragment.name])
 
     def _substitute(self, copy: Fragment, relation: str) -> None:
         """Have the view of a distributed table read a copy. Columns that were not copied are NULL."""
@@ -173,17 +173,12 @@ class Streams:
             + quote_identifier(column.name)
             for column in table.columns
         )
-        view = quote_identifier(rows_name(table))
+        query = f"SELECT {columns} FROM {relation}"
+        if self._stays(table):  # A union has the collations of any of its branches.
+            query = f"SELECT {columns} FROM {empty_table(table)} UNION ALL {query}"
+        view = quote_identifier(numbered_name(table) if table.columns[-1] is ROWID else rows_name(table))
         self._views.append(view)
-        duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS SELECT {columns} FROM {relation}")
-
-    def _collated(self, fragment: Fragment, relation: str) -> str:
-        """The rows that groups have of a table, with the collations of its columns: a union has those of any part."""
-        is_apart = self._spread is not None and self._spread.are_apart and fragment.name in self._forms
-        if not is_apart or fragment.row_type or not self._stays(table := fragment.routes[0].table):
-            return relation
-        columns = ", ".join(quote_identifier(column.name) for column in self._forms[fragment.name].columns)
-        return f"(SELECT {columns} FROM {empty_table(table)} UNION ALL FROM {relation})"
+        duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS {query}")
 
     def _bound(self, fragment: Fragment, kept: bool) -> str:
         """What stands for a fragment in the merge SQL. kept: its rows are read once, into a table."""

@@ -12,7 +12,6 @@ from ....sql.statement import Statement
 from ....system_tables.grouped import groups_of, holds
 from ...context import Context
 from .naming import named
-from .views import with_views
 
 
 def tell_missing(context: Context, statement: Statement, error: Error) -> None:
@@ -20,7 +19,7 @@ def tell_missing(context: Context, statement: Statement, error: Error) -> None:
     with suppress(Error):  # The error that there is says more than this one.
         shards = [
             f"shard {number} of {one.table.name} ({holds(one, group)})"
-            for one in named(context, with_views(context, statement))
+            for one in named(context, statement)
             for number, group in enumerate(groups_of(one))
             if f'the group "{group}"' in error.message
         ]

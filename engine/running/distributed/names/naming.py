@@ -7,8 +7,10 @@ from functools import lru_cache
 
 from ....catalog.model import GroupedTable
 from ....gateway.connections.reach import reached
+from ....gateway.fixed_names import query_of_view
 from ....gateway.listing import listing_sql
 from ....shards.binding import ROWS_PREFIX
+from ....sql.bodies import expanded_call, qualified, view_query
 from ....sql.classify import StatementKind
 from ....sql.clauses import parse_create_table
 from ....sql.copy_to import parse_copy_to
@@ -17,7 +19,7 @@ from ....sql.fingerprint import number_parameters
 from ....sql.lexer import significant
 from ....sql.locking import LockTable, parse_lock, without_row_locks
 from ....sql.names import folded, name_at, object_name
-from ....sql.references import Reference, References, Sort, references
+from ....sql.references import References, Sort, references
 from ....sql.sequences import draws
 from ....sql.several import dropped_names, truncated_names
 from ....sql.statement import Statement
@@ -111,21 +113,34 @@ def read_by_query(context: Context, query: str) -> list[GroupedTable]:
     catalog, has_own = context.gateway.catalog, context.connections.transactions.definitions.temporary_texts
     if not has_own and not reached(query, catalog, (one.table for one in catalog.grouped.values())):
         return []
-    names = (one for text in texts_reached(context, query) for one in _references(text).names)
-    found = (table for one in names if one.sort is Sort.RELATION and (table := find(context, one.name)))
-    return list({one.table.key: one for one in found}.values())
+    texts = texts_reached(context, query)
+    return list({one.table.key: one for text in texts for one, _ in scans_in(context, text)}.values())
 
 
-def texts_reached(context: Context, query: str) -> Iterator[str]:
-    """A query, and the texts of the views, macros and `query()` calls that it uses, directly or not."""
+def scans_in(context: Context, text: str) -> list[tuple[GroupedTable, bool]]:
+    """The table of each scan in a text, and whether it reads `numbered_view`. A computed name may mean any table."""
+    used = _references(text)
+    names = [one.name for one in used.names if one.sort is Sort.RELATION]
+    scans = [(one, name[-1].startswith(ROWS_PREFIX)) for name in names if (one := find(context, name))]
+    return scans + [(one, False) for one in context.gateway.catalog.grouped.values() if used.computes_names]
+
+
+def texts_reached(context: Context, query: str, *, expands: bool = False) -> Iterator[str]:
+    """A query, and the texts of the views, macros and `query()` calls that it uses, directly or not.
+
+    expands: a call of a macro gives a query with its arguments in place, if it can, rather than the CREATE MACRO.
+    """
     texts = [query]
     for text in texts:  # It grows.
         yield text
         used = _references(text)
         more = [lexeme.string or "" for lexeme in used.queries]
         for one in used.names:
-            if one.sort is Sort.FUNCTION or (one.sort is Sort.RELATION and find(context, one.name) is None):
-                more += _definitions_of(context, one)
+            if one.sort is Sort.RELATION and find(context, one.name) is None:
+                more += _view_queries(context, one.name)
+            elif one.sort is Sort.FUNCTION:
+                found = _macros(context, one.name[-1].lower())
+                more += [expanded_call(sql, text, one) or sql for sql in found] if expands else found
         texts += [text for text in dict.fromkeys(more) if text not in texts]
 
 
@@ -135,20 +150,24 @@ def _references(text: str) -> References:
     return references(significant(text))
 
 
-def _definitions_of(context: Context, used: Reference) -> list[str]:
-    """The texts of the views or macros that a name may mean."""
-    name, is_relation = used.name[-1].lower(), used.sort is Sort.RELATION
+def _view_queries(context: Context, name: tuple[str, ...]) -> list[str]:
+    """The queries of the views that a name may mean."""
+    catalog, last = context.gateway.catalog, name[-1].lower()
+    own = context.connections.transactions.definitions.temporary_texts.get(last)
+    views = (one for one in catalog.definitions if one.kind == "VIEW" and one.name.lower() == last)
+    queries = [query_of_view(catalog, one) for one in views]
+    return [*queries, view_query(own)] if own is not None and last in context.temporaries else queries
+
+
+def _macros(context: Context, name: str) -> list[str]:
+    """The definitions of the macros that a name may mean. Temporary tables hide nothing from a permanent one."""
     own = context.connections.transactions.definitions.temporary_texts.get(name)
-    if own is not None and (not is_relation or name in context.temporaries):
-        return [own]
-    if not is_relation and not context.gateway.has_macros:
-        return []
-    kinds = ("VIEW",) if is_relation else ("MACRO", "MACRO TABLE")
-    return [
-        one.sql
+    found = [
+        qualified(one.sql, lambda table: "main" if folded(table) in context.temporaries else "")
         for one in context.gateway.catalog.definitions
-        if one.kind in kinds and one.name.lower() == name
+        if one.kind.startswith("MACRO") and one.name.lower() == name
     ]
+    return found if own is None or Statement(own).object_kind == "VIEW" else [*found, own]
 
 
 def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:

@@ -4,7 +4,7 @@ The query of an INSERT, and each subquery that can run by itself, runs first as 
 
     UPDATE local SET v = (SELECT max(a) FROM d)    becomes    UPDATE local SET v = (SELECT * FROM temp."duckraft …")
 
-Of a table that an UPDATE or DELETE joins, the matching rows are fetched. Any other table is fetched whole. None of this
+Of a relation that is joined to the target, or correlated with it, the matching rows are fetched. None of this
 applies to UPDATE, DELETE and MERGE of a distributed table, which are one distributed query.
 Promises: memory is bounded; rows keep their collations; nothing is left behind.
 """
@@ -17,24 +17,34 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from sqlglot import exp
+
 from ....errors import Error, ProgrammingError
 from ....gateway.composed import Composed, at_position, check, numbered_from
+from ....gateway.connections.carrying import make_like
 from ....gateway.connections.transport import arrived
-from ....planner.analysis import TableRef, analyse
+from ....gateway.listing import listing_sql
+from ....planner.analysis import Analysis, TableRef, analyse
+from ....planner.fallback import scan_filter
+from ....planner.target_keys import equated_columns, member_column, target_ref
 from ....results.opening import WantsArrow, exactly
+from ....results.row_source import BATCH_ROWS
+from ....shards.elsewhere import empty_table
 from ....shards.names import user_table
-from ....sql.change import parse_change
+from ....sql.change import Match, parse_change
 from ....sql.classify import StatementKind
 from ....sql.fingerprint import number_parameters
 from ....sql.insert import parse_insert
 from ....sql.lexer import significant
+from ....sql.names import name_at
 from ....sql.parameters import check_parameters, parameters_in
 from ....sql.reader import Reader
 from ....sql.references import BEGINS_QUERY, Sort, references
 from ....sql.statement import Statement
 from ....storage import duck
 from ....storage.arriving import arriving
-from ....types import Parameters, quote_identifier
+from ....storage.rows import ROWS_NAME
+from ....types import Parameters, quote_identifier, quote_string
 from ...dml.given_rows import typed_rows
 from ...dml.unsteady import unsteady_call
 from ...forwarding.carried_collations import collations_of, with_collations
@@ -43,7 +53,6 @@ from ..connections.home import is_primary
 from ..connections.sessions import sessions_of
 from ..names.naming import called_macro, read_by_query
 from ..names.own_types import written_out
-from ..names.views import with_views
 from ..transactions.beside import tables_at_home
 from .feeding import carried_answer
 from .reading import run_query
@@ -84,7 +93,7 @@ def needs_rows(context: Context, statement: Statement, target: Table | None) -> 
 def run_within(context: Context, sql: str, parameters: Parameters, wants: WantsArrow | None = None) -> Result:
     """Run a query for the running statement, whose privileges cover it, on the primaries. Raises errors.Error."""
     sessions, execution = sessions_of(context), context.execution
-    text = written_out(context.gateway, with_views(context, Statement(sql)).text)
+    text = written_out(context.gateway, sql)
     tables = read_by_query(context, text) or sessions.planned.tables[:1]
     sessions.planned.add(tables)
     before = context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier
@@ -111,6 +120,30 @@ def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[st
         yield f"SELECT {arrived(columns, {})} FROM {quote_identifier(name)}"
 
 
+def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run a query about the definition or storage of tables; None for any other statement. Raises errors.Error."""
+    connection = context.connections.gateway
+
+    def fetch(table: Table, call: str) -> str:
+        name = f"temp.{quote_identifier(_new_name())}"
+        stack.callback(duck.drop_table, connection, name)
+        make_like(connection, name, f"FROM {call.partition('(')[0]}({quote_string(empty_table(table))})")
+        for group in table.groups[: len(table.placements)]:
+            with closing(sessions_of(context).execute(group, f"FROM {call}", arrow=exactly)) as part:
+                rows = part.fetch_record_batch()
+                with arriving(connection, ROWS_NAME, rows.schema, rows):
+                    duck.execute(connection, f"INSERT INTO {name} FROM {ROWS_NAME}")
+        return name
+
+    with ExitStack() as stack:
+        if (text := listing_sql(context.gateway, sql, fetch)) is None:
+            return None
+        result = run_within(context, text, parameters, context.wants_arrow)
+        if not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
+        return result
+
+
 @contextmanager
 def localized(
     context: Context, statement: Statement, parameters: Parameters, target: Table | None
@@ -123,7 +156,7 @@ def localized(
         if statement.kind is StatementKind.INSERT:
             text = rewrite.source(text)
         if target is None or not target.is_distributed:
-            text = rewrite.tables(rewrite.subqueries(with_views(context, statement.in_words(text)).text))
+            text = rewrite.tables(rewrite.subqueries(rewrite.joined(text)))
         yield text
 
 
@@ -180,46 +213,72 @@ class _Rewrite:
     def subqueries(self, text: str) -> str:
         """Fetch the outermost subqueries that need neither a column nor a CTE from outside."""
         tables = _relation_starts(text)
+        analysis = None if self._target is None else analyse(text, self._context.gateway.placed)
+        target = analysis and target_ref(analysis)
         for start, end in reversed(_subqueries(text)):
             query = text[start:end]
-            if is_remote(self._context, query) and all(
-                start + at in tables for at in _relation_starts(query)
-            ):
-                with self._context.binder.given(self._parameters) as binder:
-                    binds = binder.describe(query) is not None
-                if binds:
-                    text = f"{text[:start]}SELECT * FROM {self._stored(query)}{text[end:]}"
+            is_closed = all(start + at in tables for at in _relation_starts(query))
+            if is_closed and is_remote(self._context, query) and self._binds(query):
+                if analysis and target and (column := member_column(analysis, target, start, end)):
+                    query = f"SELECT DISTINCT * FROM ({query}\n) AS members(v) WHERE {_occurs_in(target, column, 'v')}"
+                text = f"{text[:start]}SELECT * FROM {self._stored(query)}{text[end:]}"
         return text
 
     def tables(self, text: str) -> str:
-        """Fetch the distributed tables that are left."""
+        """Fetch the distributed tables that are left, and the views that read some."""
         context, stored = self._context, dict[str, str]()
-        analysis = analyse(text, context.gateway.placed) if is_remote(context, text) else None
-        refs = [] if analysis is None else [ref for ref in analysis.refs if ref.table.is_distributed]
-        for ref, query in [
-            (ref, self._needed(text, ref)) for ref in sorted(refs, key=lambda ref: -ref.start)
-        ]:
-            if query not in stored:
-                stored[query] = self._stored(query)
-            alias = "" if ref.has_alias else f" AS {quote_identifier(ref.table.name)}"
-            text = f"{text[: ref.start]}{stored[query]}{alias}{text[ref.end :]}"
+        analysis = analyse(text, context.gateway.placed, must=True) if is_remote(context, text) else None
+        if analysis is None:
+            return text
+        nodes = {
+            node.parts[0].meta.get("start"): node for node in analysis.root.find_all(exp.Table) if node.parts
+        }
+        refs = {ref.start: ref for ref in analysis.refs}
+        for one in reversed(references(significant(text)).names):
+            query = f"SELECT * FROM {text[one.start : one.end]}"
+            if one.sort is Sort.RELATION and one.start in nodes and is_remote(context, query):
+                if one.start in refs and one.name[-1].lower() not in context.temporaries:
+                    query = self._needed(analysis, refs[one.start])
+                if query not in stored:
+                    stored[query] = self._stored(query)
+                alias = "" if nodes[one.start].alias else f" AS {quote_identifier(one.name[-1])}"
+                text = f"{text[: one.start]}{stored[query]}{alias}{text[one.end :]}"
         return text
 
-    def _needed(self, text: str, ref: TableRef) -> str:
-        """A query for the rows of a table that can matter: those with a match, if it is all that a write joins."""
-        parts, whole = parse_change(text), f"SELECT * FROM {user_table(ref.table)}"
-        if parts is None or parts.verb == "MERGE" or parts.source is None or parts.condition is None:
-            return whole
-        source, condition = parts.source, parts.condition.text
-        alias = [one for one in significant(source.text[ref.end - ref.start :]) if one.upper != "AS"]
-        if source.offset != ref.start or alias[1:] or "rowid" in condition.lower():
-            return whole
-        if unsteady_call(significant(condition)) or called_macro(self._context, condition):
-            return whole  # The condition is evaluated twice.
+    def _needed(self, analysis: Analysis, ref: TableRef) -> str:
+        """A query for the rows of a table that pass its filters and have a partner in the target."""
+        with self._context.binder.given(self._parameters) as binder:
+            conditions = [scan_filter(analysis, ref, binder) or "true"]
+        if self._target is not None and (target := target_ref(analysis)):
+            conditions += [
+                _occurs_in(target, other, own) for own, other in equated_columns(analysis, target, ref)
+            ]
+        return f"SELECT * FROM {user_table(ref.table)} WHERE {' AND '.join(conditions)}"
+
+    def joined(self, text: str) -> str:
+        """Fetch the rows that have a match, if a write joins one relation and ignores its other rows."""
+        context, parts = self._context, parse_change(text)
+        if parts is None or parts.source is None or parts.source.offset is None or parts.condition is None:
+            return text
+        source, condition, alias = parts.source.text, parts.condition.text, _alias_of(parts.source.text)
+        if alias is None or any(one.match is Match.BY_TARGET for one in parts.clauses):
+            return text
+        if (
+            "rowid" in text.lower()
+            or unsteady_call(significant(parts.prefix.text + condition))
+            or called_macro(context, condition)
+        ):
+            return text  # The condition is evaluated twice.
         target = f"{text[parts.target_start : parts.target_end]} AS {quote_identifier(parts.alias or parts.target[-1])}"
-        return (
-            f"{parts.prefix.text}SELECT * FROM {source.text} WHERE EXISTS (FROM {target} WHERE {condition}\n)"
-        )
+        query = f"{parts.prefix.text}SELECT * FROM {source} WHERE EXISTS (FROM {target} WHERE {condition}\n)"
+        if not is_remote(context, f"FROM {source}") or not self._binds(query):
+            return text
+        start = parts.source.offset
+        return f"{text[:start]}{self._stored(query)} AS {alias}{text[start + len(source) :]}"
+
+    def _binds(self, query: str) -> bool:
+        with self._context.binder.given(self._parameters) as binder:
+            return binder.describe(query) is not None
 
     def _stored(self, query: str) -> str:
         """A temporary table with the rows of a query."""
@@ -230,6 +289,21 @@ class _Rewrite:
         with fetched(context, with_rowids(context, query), self._parameters) as rows:
             duck.execute(connection, f"CREATE TEMP TABLE {name} AS {with_collations(rows, collations)}")
         return name
+
+
+def _occurs_in(target: TableRef, column: str, value: str) -> str:
+    """The condition that the column `value` equals `column` in some row of the target."""
+    return f"{quote_identifier(value)} IN (SELECT {quote_identifier(column)} FROM {user_table(target.table)})"
+
+
+def _alias_of(source: str) -> str | None:
+    """The name of the relation in a FROM clause; None if it has none, or if there are several."""
+    reader = Reader(source)
+    _, at = name_at(reader.lexemes, 0) or ((), 0)
+    if reader.symbol(at) == "(":
+        at = (reader.closing(at) or 0) + 1
+    at += reader.word(at) == "AS"
+    return reader.lexemes[-1].text if reader.end - at <= 1 and not reader.symbol(reader.end - 1) else None
 
 
 def _subqueries(text: str) -> list[tuple[int, int]]:

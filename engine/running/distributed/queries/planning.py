@@ -1,9 +1,8 @@
 """Plans of queries that read distributed tables.
 
 A query whose shard keys name one group is sent there as it is. Any other is bound by DuckDB and planned by
-`planner/distributed`. If DuckDB cannot export its plan, the query's own text runs at the coordinator, over the columns
-that it mentions and the rows that its filters keep. Where the name of a table cannot be replaced, as in a temporary
-view, the table is read from a copy of those columns.
+`planner/distributed`. If DuckDB cannot export its plan, the query's own text runs at the coordinator, over copies of
+what it uses (`planner/fallback.py`).
 Promises: whatever a query reads beside distributed tables is reported, so that all is read as of one snapshot.
 Leaves to others: running a plan (`reading.py`).
 """
@@ -12,44 +11,36 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Sequence
-from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING
 
 from ....catalog.grouped import groups_for, planned_over
 from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
-from ....gateway.connections.reach import reached
 from ....gateway.connections.transport import are_plain
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
-from ....planner.analysis import analyse
 from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
 from ....planner.distributed.operators import UnsupportedError
 from ....planner.distributed.planner import plan_bound
-from ....planner.gather import over_views, with_copies
-from ....planner.moving import Moving
+from ....planner.fallback import Source, plan_fallback
 from ....planner.plan import Fragment, Plan
-from ....planner.planner import plan_query, route_query
-from ....planner.tier import Tier
+from ....planner.planner import route_query
 from ....shards.elsewhere import numbered_name, with_rowid
-from ....sql.bodies import view_body
 from ....sql.fingerprint import number_parameters
-from ....sql.statement import Statement
 from ....types import Parameters
 from ...context import Context
 from ...explaining import check_binds
 from ...reading.fragments import as_planned
 from ..connections.sessions import GroupSessions
-from ..names.naming import called_macro, calls_sequence, texts_reached
+from ..names.naming import called_macro, calls_sequence, scans_in, texts_reached
+from ..names.own_types import written_out
 from .binding import Binding, binds_the_same
 from .sampling import Samples
-from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
     from ...reading.forms import Forms
 
-_NEEDS_STATISTICS = re.compile(r"\bbitstring_agg\b", re.IGNORECASE)
-"""Without explicit bounds, its result depends on the minimum and maximum of the whole stored column."""
+_NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
+"""A group has row numbers and global settings of its own."""
 _MARK = "OVER GROUPS "
 """Before the texts by which shapes are kept: their places are no shards of this database."""
 
@@ -141,31 +132,24 @@ def plan_gather(
 ) -> GroupPlan:
     """The plan that runs the text of a query at the coordinator. Raises errors.Error."""
     groups = groups_for(tables)
-    catalog = planned_over(context.gateway.catalog, groups, context.temporaries, with_others=True)
-    for table in (catalog.tables[one.table.key] for one in tables if one.table.key in catalog.tables):
-        catalog.tables[table.key[0], numbered_name(table).lower()] = with_rowid(table)
-    statistics = GroupStatistics(context.gateway, sessions, groups)
-    moving = Moving(statistics, context.collations.has, is_here=partial(_is_here, groups), has_views=False)
+    catalog, sources = planned_over(context.gateway.catalog, groups), []
+    texts = list(texts_reached(context, number_parameters(sql), expands=True))
+    # A computed name may mean any table. Rather than copy all, take those whose names occur: others fail if read.
+    words = " ".join([*texts, repr(parameters)]).lower()
+    likely = {key for key in catalog.tables if key[1] in words or not key[1].isidentifier()} or set(
+        catalog.tables
+    )
+    for text in texts:
+        scans = []
+        for one, is_numbered in scans_in(context, text):
+            if one.table.key in likely:
+                table = catalog.tables[one.table.key]
+                scans.append(("main", numbered_name(table).lower()) if is_numbered else table.key)
+                catalog.tables[scans[-1]] = with_rowid(table) if is_numbered else table
+        sources.append(Source(written_out(context.gateway, text), scans))
     with context.binder.given(parameters) as binder:
-        plan = plan_query(sql, parameters, catalog, binder, frozenset({Tier.GATHER}), moving).plan
-    _, *definitions = texts_reached(context, sql)
-    indirect = [_query_of(text) for text in definitions]
-    if not plan.routes or any(_NEEDS_STATISTICS.search(text) for text in (sql, *indirect)):
-        plan, indirect = over_views(number_parameters(sql), catalog.version, reason), [sql, *indirect]
-    elif plan.reads_more and "query_table" in sql.lower():
-        indirect.append(sql)
-    # Unlike `catalog`, this includes tables that have the name of a temporary one.
-    whole = planned_over(context.gateway.catalog, groups)
-    if copied := reached("\n".join(indirect), whole, (whole.tables[one.table.key] for one in tables)):
-        texts = [None if "query_table" in text.lower() else analyse(text, whole) for text in indirect]
-        plan = with_copies(plan, copied, texts)
-    return _over(context, sessions, replace(plan, reason=reason), groups)
-
-
-def _query_of(text: str) -> str:
-    """The query of a CREATE VIEW; any other text as it is."""
-    body = view_body(text) if Statement(text).object_kind == "VIEW" else None
-    return text if body is None else text[body.start : body.end]
+        plan = plan_fallback(sources, parameters, catalog, binder, reason)
+    return _over(context, sessions, plan, groups)
 
 
 def _key(context: Context, tables: Sequence[GroupedTable], sql: str, parameters: Parameters) -> Hashable:
@@ -188,7 +172,7 @@ def _routed(
     context: Context, tables: Sequence[GroupedTable], groups: Sequence[str], sql: str, parameters: Parameters
 ) -> Plan | None:
     """The plan that sends the text of a query to one group, if one has all that it needs."""
-    if called_macro(context, sql) is not None or calls_sequence(sql) or "rowid" in sql:
+    if called_macro(context, sql) is not None or calls_sequence(sql) or _NOT_ROUTED.search(sql):
         return None
     in_force = context.gateway.catalog
     catalog = planned_over(in_force, groups, context.temporaries, with_others=True)

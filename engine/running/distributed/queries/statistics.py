@@ -11,7 +11,7 @@ from ....errors import Error
 from ....gateway.gateway import Gateway
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table, UniqueKey
+    from ....catalog.model import Table
     from ..connections.sessions import GroupSessions
 
 _KNOWN_S = 30.0
@@ -55,9 +55,7 @@ class KnownSizes:
 
 
 class GroupStatistics:
-    """As `planner/statistics.py` has it, for one query. groups: by the places of the planned tables; behind the last is
-    what this database has itself.
-    """
+    """The sizes of tables for one query. groups: by the places of the planned tables; local tables come last."""
 
     def __init__(self, gateway: Gateway, sessions: GroupSessions, groups: Sequence[str]) -> None:
         self._gateway = gateway
@@ -65,7 +63,6 @@ class GroupStatistics:
         self._version = gateway.catalog.version
         self._sessions = sessions
         self._groups = groups
-        self.estimates = gateway.statistics.estimates
 
     def rows(self, table: Table, shard: int) -> int:
         """About how many rows a group has."""
@@ -74,14 +71,6 @@ class GroupStatistics:
     def bytes(self, table: Table, shard: int) -> int:
         """About how many bytes these rows take when they are moved, uncompressed."""
         return self._sizes(table, shard)[1]
-
-    def bounds(self, table: Table, _columns: Sequence[str]) -> Sequence[None]:
-        """None are known."""
-        return [None] * table.strategy.shard_count
-
-    def lacking(self, _table: Table, _key: UniqueKey, _values: Sequence[object]) -> dict[int, int]:
-        """None are known: groups keep no keys over shards."""
-        return {}
 
     def _sizes(self, table: Table, shard: int) -> tuple[int, int]:
         place = 0 if table.is_reference else table.placements[shard]

@@ -10,6 +10,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.running.distributed.connections.sessions import sessions_of
+from duckraft.engine.running.distributed.queries import fetching
 from duckraft.engine.session import Session
 from tests.engine.running.distributed.both import opened
 
@@ -75,3 +76,42 @@ def test_changes_read_tables_of_either_kind_by_the_changed_row(begin: bool) -> N
         if begin:
             both.session.execute("COMMIT")
         assert both.temporaries() == []
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "UPDATE here SET w = v FROM t WHERE id = a",
+        "UPDATE here SET w = x.v FROM (SELECT id, v + 1 AS v FROM t) AS x WHERE x.id = a",
+        "UPDATE here SET w = v FROM t, range(3) r(n) WHERE t.id = here.a AND n = 1",
+        "UPDATE here SET w = (SELECT v FROM t WHERE t.id = here.a)",
+        "DELETE FROM here USING doubled WHERE id = a AND v > 2",
+        "DELETE FROM here USING t, t AS u WHERE t.id = here.a AND u.id = here.a AND u.v = 1",
+        "DELETE FROM here WHERE NOT EXISTS (FROM t WHERE id = a AND v > 1)",
+        "DELETE FROM here WHERE a IN (SELECT id FROM t WHERE v > 1)",
+        "MERGE INTO here USING t ON a = id WHEN MATCHED THEN UPDATE SET w = v WHEN NOT MATCHED BY SOURCE THEN DELETE",
+    ],
+)
+def test_a_write_to_a_local_table_fetches_only_the_rows_that_match(
+    sql: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    counts, store = [], fetching._Rewrite._stored
+
+    def counted(rewrite: Any, query: str) -> str:
+        name = store(rewrite, query)
+        counts.extend(
+            both.session.context.connections.gateway.execute(f"SELECT count(*) FROM {name}").fetchone()
+        )
+        return name
+
+    monkeypatch.setattr(fetching._Rewrite, "_stored", counted)
+    with opened("east", "west") as both:
+        both.create("t", "(id BIGINT PRIMARY KEY, v INTEGER)", "ON GROUPS (east, west)")
+        both.create("here", "(a BIGINT PRIMARY KEY, w INTEGER)", "SHARD BY HASH (a)")
+        both.change("INSERT INTO t SELECT range, range % 4 FROM range(1000)")
+        both.change("INSERT INTO here SELECT range, 0 FROM range(-2, 8)")
+        for run in (both.session.execute, both.plain.execute):
+            run("CREATE TEMP VIEW doubled AS SELECT id, 2 * v AS v FROM t")
+        both.change(sql)
+        both.check("FROM here")
+    assert 0 < max(counts) <= 8

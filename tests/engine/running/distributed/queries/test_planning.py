@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 from unittest.mock import patch
 
 import pytest
@@ -134,6 +135,65 @@ def test_the_fallback_reads_tables_whose_names_it_cannot_replace(events: Both, i
     if isolation:
         events.session.execute("ROLLBACK")
     assert check(events, "SELECT max(id) FROM events").fragments()
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT sum(id) FROM sevens",
+        "SELECT sum(a.id + b.id) FROM below(9) AS a, below(20) AS b",
+        "SELECT latest('K7')",
+        "WITH few AS (FROM events WHERE kind = 'K7') SELECT max(id) FROM few",
+        "SELECT sum(id) FROM events JOIN range(99) ON range = id WHERE kind = 'K7'",
+        "SELECT a.id, b.id FROM events a, events b WHERE a.id < 2 AND lower(b.kind) = 'k7'",
+        "SELECT id FROM query('FROM events WHERE id < 9')",
+    ],
+)
+def test_the_fallback_filters_and_projects_inside_views_macros_and_stars(events: Both, sql: str) -> None:
+    define(events, "CREATE TEMP VIEW sevens AS FROM events WHERE kind = 'K7'")
+    define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")
+    define(events, "CREATE MACRO latest(k) AS (SELECT max(e.id) FROM events AS e WHERE e.kind = k)")
+    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+        events.check(sql)
+        assert analyzed(events, sql)["bytes"] < FEW_BYTES
+
+
+def test_the_fallback_keeps_what_is_used_without_being_named(events: Both) -> None:
+    define(events, "CREATE VIEW few AS FROM events WHERE id < 3")
+    define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")
+    define(events, "CREATE MACRO longest(c) AS TABLE SELECT max(length(c)) AS n FROM events")
+    with patch.object(Binding, "export", side_effect=UnsupportedError("no plan")):
+        for sql in (
+            "SELECT few FROM few",
+            "SELECT to_json(x) FROM (FROM few) AS x",
+            "SELECT c FROM few AS f(a, b, c)",
+            "SELECT count(*) FROM (SELECT DISTINCT * FROM few)",
+            "SELECT count(*) FROM (FROM few EXCEPT FROM below(1))",
+            "SELECT max(COLUMNS('pay')) FROM few",
+            "SELECT count(*) FROM below(2), below(2 + 3)",
+            "SELECT n FROM longest(payload)",
+            "SELECT count(*) FROM few, memory.main.events",
+            "SELECT count(*) FROM few, query_table('ev' || 'ents')",
+            "SELECT count(*) FROM (SELECT 1 AS id) SEMI JOIN events ON kind = 'K7' WHERE id = 1",
+            "SELECT count(DISTINCT rowid) FROM events WHERE kind = 'K7'",
+        ):
+            events.check(sql)
+
+
+@pytest.mark.parametrize("is_exported", [True, False])
+def test_a_view_reads_its_own_table_whatever_hides_the_name(events: Both, is_exported: bool) -> None:
+    define(events, "CREATE SCHEMA s")
+    events.create("s.events", "(id BIGINT)", "SHARD BY HASH (id) ON GROUPS (east, west)")
+    events.change("INSERT INTO s.events VALUES (7)")
+    define(events, "CREATE VIEW s.total AS SELECT sum(id) FROM events")
+    define(events, "CREATE VIEW total AS SELECT sum(id) FROM events")
+    with (
+        nullcontext()
+        if is_exported
+        else patch.object(Binding, "export", side_effect=UnsupportedError("no plan"))
+    ):
+        events.check("FROM s.total")
+        events.check("WITH events AS (SELECT 1 AS id) FROM total")
 
 
 def test_bitstring_agg_takes_its_bounds_from_the_whole_column(events: Both) -> None:

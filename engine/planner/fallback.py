@@ -1,0 +1,145 @@
+"""The plan for a query of distributed tables that DuckDB cannot export: its unchanged text, over copies of them.
+
+One copy serves all scans of a table, in the query and in its views and macros. It has the columns that these mention
+and the rows that pass the filters of any of them.
+Promises: whatever DuckDB accepts is accepted. If a scan is not understood, the copy has everything.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from functools import partial
+
+from sqlglot import exp
+
+from ..catalog.model import Catalog, Table
+from ..lazy import dataclass
+from ..sql.lexer import significant
+from ..types import Parameters
+from .analysis import Analysis, TableRef, analyse, receivers
+from .binder import Binder
+from .conditions import collect
+from .filters import own_filters
+from .gather import asks_for_rows, mentioned_names, needed_columns
+from .parsing import DIALECT
+from .plan import Fragment, Plan, TableRoute, TableSlot
+from .portability import portable_in
+from .route import routers
+from .tier import Tier
+
+_NEEDS_STATISTICS = re.compile(r"\bbitstring_agg\b", re.IGNORECASE)
+"""Without explicit bounds, its result depends on the minimum and maximum of the whole stored column."""
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A query, or the text of a view or macro. scans: the catalog's key of each table, as often as it may be read."""
+
+    text: str
+    scans: Sequence[tuple[str, str]]
+
+
+def plan_fallback(
+    sources: Sequence[Source], parameters: Parameters, catalog: Catalog, binder: Binder, reason: str
+) -> Plan:
+    """The plan of the first source, which uses the others."""
+    analyses = [_analysed(source, catalog) for source in sources]
+    everywhere = _names_behind_stars(analyses)
+    needs_all_rows = any(_NEEDS_STATISTICS.search(source.text) for source in sources)
+    copies: list[Fragment] = []
+    for key in dict.fromkeys(key for source in sources for key in source.scans):
+        table = catalog.tables[key]
+        readers = [one for source, one in zip(sources, analyses, strict=True) if key in source.scans]
+        names = everywhere or _union(one and mentioned_names(one) for one in readers)
+        scans = [(one, ref) for one in readers if one for ref in one.refs if ref.table is table]
+        route, where = _rows(table, [] if needs_all_rows or None in readers else scans, parameters, binder)
+        pieces = (f"SELECT {needed_columns(table, names)} FROM ", TableSlot(table), where)
+        copies.append(
+            Fragment(f"copy_{len(copies) + 1}", pieces, route.shards or (0,), (route,), route.reason)
+        )
+    routes, merge = tuple(copy.routes[0] for copy in copies), (sources[0].text,)
+    return Plan(
+        Tier.GATHER, reason, routes, catalog.version, merge=merge, reads_more=True, copies=tuple(copies)
+    )
+
+
+def _analysed(source: Source, catalog: Catalog) -> Analysis | None:
+    """None unless it is a query in which the analysis finds every scan."""
+    analysis = analyse(source.text, catalog, must=True)
+    if analysis is None or not isinstance(analysis.root, exp.Query | exp.Pivot):
+        return None
+    found = [ref.table for ref in analysis.refs]
+    is_whole = all(found.count(catalog.tables[key]) >= source.scans.count(key) for key in source.scans)
+    return analysis if is_whole else None
+
+
+def _rows(
+    table: Table, scans: Sequence[tuple[Analysis, TableRef]], parameters: Parameters, binder: Binder
+) -> tuple[TableRoute, str]:
+    """The shards that some scans need, and a WHERE clause for their rows. Without scans, all."""
+    if not scans:
+        return TableRoute(
+            table, table.name, tuple(range(table.strategy.shard_count)), "any row may be used"
+        ), ""
+    routes = [routers(one, collect(one, binder.is_collated))[ref].route(parameters) for one, ref in scans]
+    shards = tuple(sorted({shard for route in routes for shard in route.shards}))
+    route = TableRoute(table, table.name, shards, "; ".join(dict.fromkeys(one.reason for one in routes)))
+    filters = dict.fromkeys(scan_filter(one, ref, binder) for one, ref in scans)
+    return route, "" if "" in filters else f" WHERE {' OR '.join(filters)}"
+
+
+def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
+    """The filters of a scan as one condition, without the table's alias; empty if it has none."""
+    filters = own_filters(analysis, ref, portable_in(analysis, binder))
+    text = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in filters)
+    lexemes = significant(text)
+    for at in reversed(range(1, len(lexemes) - 3)):
+        before, alias, dot, _, behind = lexemes[at - 1 : at + 4]
+        if dot.text == "." and alias.identifier.lower() == ref.name.lower():
+            if before.text == "." or behind.text == "(" or ref.name.lower() in ref.column_names:
+                return ""  # It may be a struct.
+            text = text[: alias.start] + text[dot.end :]
+    return text
+
+
+def _union(sets: Iterable[frozenset[str] | None]) -> frozenset[str] | None:
+    found = list(sets)
+    return None if None in found else frozenset(name for names in found for name in names or ())
+
+
+def _names_behind_stars(analyses: Sequence[Analysis | None]) -> frozenset[str] | None:
+    """All names in the texts, if their stars only pass columns on to queries that pick them by name."""
+    return _union(
+        mentioned_names(one, partial(_passes_on, is_view=at > 0))
+        if one and _reads_by_name(one.root)
+        else None
+        for at, one in enumerate(analyses)
+    )
+
+
+def _reads_by_name(root: exp.Expr) -> bool:
+    """Whether no relation is used as a whole, or by the positions of its columns."""
+    if root.find(exp.Pivot, exp.Summarize, exp.Describe) or any(
+        one.columns for one in root.find_all(exp.TableAlias)
+    ):
+        return False
+    relations = {"unnamed_subquery"} | {
+        (one.name or one.this.name).lower() for one in root.find_all(exp.Table, exp.TableAlias) if one.this
+    }
+    return relations.isdisjoint([*(one.name.lower() for one in root.find_all(exp.Column)), *receivers(root)])
+
+
+def _passes_on(star: exp.Star, *, is_view: bool) -> bool:
+    """Whether it asks for rows, or is all that a plain CTE, view or subquery in FROM selects."""
+    select = star.parent
+    if asks_for_rows(star):
+        return True
+    if not isinstance(select, exp.Select) or len(select.expressions) > 1:
+        return False
+    if not {name for name, value in select.args.items() if value} <= {"expressions", "from_", "where"}:
+        return False
+    around = select.parent
+    if isinstance(around, exp.Subquery):
+        return isinstance(around.parent, exp.From | exp.Join) and around.arg_key == "this"
+    return isinstance(around, exp.CTE) or (is_view and around is None)

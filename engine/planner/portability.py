@@ -1,0 +1,43 @@
+"""Conditions of a statement in a form that has the same value on a shard."""
+
+from __future__ import annotations
+
+from functools import partial
+from itertools import pairwise
+
+from sqlglot import exp
+
+from ..sql.lexer import significant
+from .analysis import Analysis
+from .binder import Binder
+from .filters import Portable
+from .parsing import DIALECT, condition_span
+from .rewrite.names import is_repeatable
+
+
+def portable_in(analysis: Analysis, binder: Binder) -> Portable:
+    """For the conditions of one statement."""
+    is_faithful = binder.same_meaning(analysis.text, analysis.root.sql(dialect=DIALECT))
+    return partial(_portable, analysis.text, binder, is_faithful)
+
+
+def _portable(text: str, binder: Binder, is_faithful: bool, condition: exp.Expr) -> exp.Expr | None:
+    """Unless sqlglot writes the statement back faithfully, that is the user's own text."""
+    if not is_repeatable(condition, binder):
+        return None
+    if is_faithful:
+        return condition
+    if (span := condition_span(text, condition)) is None:
+        return None
+    start, end = span
+    lexemes = significant(text[start:end])
+    own = f"({text[start + lexemes[0].start : start + lexemes[-1].end]})"
+    # sqlglot renames functions, and may give an operator another precedence than DuckDB does.
+    called = (
+        binder.functions().get(name.identifier.lower())
+        for name, after in pairwise(lexemes)
+        if after.text == "("
+    )
+    if any(one and (one.kind == "macro" or not one.consistent) for one in called):
+        return None
+    return exp.Var(this=own) if binder.same_meaning(text, f"{text[:start]} {own} {text[end:]}") else None
