@@ -18,6 +18,7 @@ from ..gateway.connections.locked_rows import Key, LockedRows, lock_order
 from ..results.arrow import ArrowRows
 from ..results.result import Result
 from ..sharding.keys import types_of
+from ..shards.definitions import constraints_of
 from ..shards.names import shard_table
 from ..storage.value_codec import read_value, write_value
 from ..transactions.key_locks import Purpose, Value, ValueLock
@@ -88,6 +89,14 @@ class _Part:
         purpose, table, name, values = lock
         own = ValueLock(Purpose(purpose), table, name, None if values is None else frozenset(values))
         return self._local.lock_values(self._table, self._shards, own, wait)
+
+    def definition(self) -> tuple[object, ...]:
+        """The columns with their types, the primary key, and the given name of each constraint with its text."""
+        table = self._table
+        with self._gateway.asking(about_rows=False) as connection:
+            texts = [one.text for one in constraints_of(connection, table)] if table.constraint_names else []
+        columns = [(one.name, one.type) for one in table.columns]
+        return columns, table.primary_key, list(zip(table.constraint_names, texts, strict=False))
 
     def mark(self) -> Mark:
         return tuple(mark for (mark,) in self._local.marks(self._table, self._shards).values())

@@ -66,7 +66,7 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
     duck.execute(connection, f"ATTACH IF NOT EXISTS ':memory:' AS {DATABASE}")
     duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {_schema(table)}")
     with closing(connection.cursor()) as own:
-        duck.execute(own, f"USE {DATABASE}")
+        duck.execute(own, f"SET search_path = '{DATABASE}.main,memory.main'")
         for statements in (one.made_by, (_bare(table),)):
             if statements and _replace(own, table, statements):
                 break
