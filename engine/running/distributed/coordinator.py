@@ -94,7 +94,6 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
         if statement.kind is not StatementKind.QUERY:
             with localized(context, statement, parameters, None) as text:
                 return run_here(statement.in_words(text), parameters_in(text, parameters))
-        ending.check_holds_no_snapshot(context, sessions)
         statement = statement.in_words(with_rowids(context, statement.text))
         if not statement.names_files:
             return reading.run_query(context, sessions, found, statement.text, parameters)
@@ -119,7 +118,6 @@ def _write(
     if context.gateway.catalog.version != transactions.definitions.admitted_version:
         raise MovedError  # The footprint may be another one by now.
     sessions.planned.add(found, writes=True)
-    sessions.snapshot_of = None
     was_remote, is_outermost = transactions.is_remote, transactions.current is None
     transactions.is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
     try:
