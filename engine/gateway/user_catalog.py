@@ -37,6 +37,8 @@ KEPT = "duckraft_kept"
 SEARCHED = "searched schemas"
 """One more entry of it, where the session has a search path: their folded names, with commas between them."""
 
+_ROW_COUNTS = f"{SCHEMA}.duckraft_row_counts()"
+"""The macro with the row counts of distributed tables."""
 _IS_OURS = (
     "(starts_with(database_name, 'duckraft_') OR (database_name = 'memory' AND (schema_name = 'duckraft'"
     " OR starts_with(schema_name, 'duckraft_'))))"
@@ -122,7 +124,9 @@ FUNCTIONS = {
     "duckraft_homes": f"""
         SELECT t.database_name AS home, t.table_oid AS home_oid,
         v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS kept_keys,
-        CAST(sum(t.estimated_size) OVER same_table AS BIGINT) AS estimated_size
+        CASE t.database_name WHEN '{elsewhere.DATABASE}'
+            THEN coalesce({_ROW_COUNTS}[[lower(t.schema_name), lower(t.table_name)]], 0)
+            ELSE CAST(sum(t.estimated_size) OVER same_table AS BIGINT) END AS estimated_size
         FROM system.main.duckdb_tables() AS t
         JOIN system.main.duckdb_views() AS v
         ON lower(v.view_name) = lower(t.table_name) AND lower(v.schema_name) = lower(t.schema_name)
@@ -197,13 +201,22 @@ def make(connection: duck.Connection) -> None:
     macros = [_table_macro(name, query) for name, query in FUNCTIONS.items()]
     schemas = [f"CREATE SCHEMA IF NOT EXISTS {schema}" for schema in (SCHEMA, f"{HOME}.{VIEWS}")]
     # One text, so that a thread that does it waits once, not for each, until those that run Python let it go on.
-    duck.execute(connection, ";".join([*schemas, shown_triggers.view_sql(()), *macros, _reader({})]))
+    duck.execute(
+        connection,
+        ";".join([*schemas, shown_triggers.view_sql(()), *macros, _reader({}), row_counts_sql({})]),
+    )
 
 
 def show_settings(connection: duck.Connection, values: Mapping[str, str]) -> None:
     """Let the macros that show settings show these values of duckraft's global ones; of others the defaults."""
     duck.execute(connection, _table_macro("duckdb_settings", _settings(values)))
     duck.execute(connection, _reader(values))
+
+
+def row_counts_sql(counts: Mapping[tuple[str, str], int]) -> str:
+    """The statement after which `duckdb_tables()` shows these sizes of distributed tables."""
+    entries = ", ".join(f"[{', '.join(map(quote_string, key))}]: {count}" for key, count in counts.items())
+    return f"CREATE OR REPLACE MACRO {_ROW_COUNTS} AS CAST(MAP {{{entries}}} AS MAP(VARCHAR[], BIGINT))"
 
 
 def _table_macro(name: str, query: str) -> str:

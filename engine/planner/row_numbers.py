@@ -34,6 +34,19 @@ def number_sql(shard: int, number: str) -> str:
     return f"{number} + {shard * SHARD_STEP}" if shard else number
 
 
+def rowid_across_groups(group: int, count: int) -> str:
+    """SQL for the rowid in a distributed table, from `rowid` in one of its groups. Their shards are interleaved."""
+    return f"(rowid // {SHARD_STEP} * {count} + {group}) * {SHARD_STEP} + rowid % {SHARD_STEP}"
+
+
+def group_and_rowid(count: int) -> tuple[str, str]:
+    """The inverse of `rowid_across_groups`."""
+    return (
+        f"rowid // {SHARD_STEP} % {count}",
+        f"rowid // {SHARD_STEP * count} * {SHARD_STEP} + rowid % {SHARD_STEP}",
+    )
+
+
 def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered, temporaries: Container[str]) -> str:
     """The statement with a subquery in the place of each table whose rowid it may mean; else the same text.
 

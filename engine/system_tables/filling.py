@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 SCHEMA = "duckraft"
 """Where they are; nothing else may be there."""
 
+_ROW_COUNTS = re.compile("duckdb_tables|estimated_size|reltuples", re.IGNORECASE)
 _MENTIONED = re.compile(r'\bduckraft"?\s*\.\s*(?:"?(\w+)|/\*|--)', re.IGNORECASE)
 
 
@@ -40,6 +41,10 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
 
     Where it names nothing but `LISTS`, no shard is asked.
     """
+    if gateway.catalog.grouped and _ROW_COUNTS.search(text):
+        from .grouped import refresh_row_counts  # Late: few databases have groups.
+
+        refresh_row_counts(gateway)
     names = sorted(system_tables_in(text))
     if not names:
         return

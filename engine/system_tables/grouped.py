@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING
 from ..catalog.colocation import colocated
 from ..catalog.grouped import planned_over
 from ..gateway.asking_groups import ask_groups
+from ..gateway.user_catalog import row_counts_sql
 from ..sharding.values import name_list
+from ..storage import duck
 from ..types import Row, quote_string
 
 if TYPE_CHECKING:
@@ -110,6 +112,15 @@ def table_rows_over_groups(
         )
         for one in tables
     ]
+
+
+def refresh_row_counts(gateway: Gateway) -> None:
+    """Ask the groups for what `duckdb_tables()` shows as `estimated_size`."""
+    tables = gateway.catalog.grouped
+    shards = shard_rows_over_groups(gateway, tables.values())
+    counts = {key: count for key, one in tables.items() if (count := rows_of(one, shards)) is not None}
+    with gateway.system_lock, gateway.asking(about_rows=False) as connection:
+        duck.execute(connection, row_counts_sql(counts))
 
 
 def colocated_with(catalog: Catalog, one: GroupedTable) -> list[str]:

@@ -12,7 +12,7 @@ import click
 from . import comparison, options
 from .dashboard import data as dashboard_data
 from .dashboard.queries import QUERIES
-from .deployment import Layout
+from .deployment import Layout, compare_loads
 from .tpcds import data as tpcds_data
 from .workload import Workload
 
@@ -38,10 +38,16 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
     return command
 
 
-def _run(workload: Workload, runs: int, keep: Path | None, **settings: Any) -> None:
+def _run(workload: Workload, runs: int, keep: Path | None, load_only: bool = False, **settings: Any) -> None:
     layout = Layout(**settings)
     if layout.nodes is not None and layout.nodes % layout.replicas:
         raise click.UsageError("--nodes must be a multiple of --replicas")
+    if load_only:
+        if layout.nodes is None:
+            raise click.UsageError("--load-only needs --nodes")
+        for _ in range(runs):
+            compare_loads(workload, layout)
+        return
     raise SystemExit(0 if comparison.run(workload, layout, runs, keep) else 1)
 
 
@@ -54,6 +60,7 @@ def _run(workload: Workload, runs: int, keep: Path | None, **settings: Any) -> N
     help="Such as 1,5,72; all if not given.",
 )
 @options.data
+@click.option("--load-only", is_flag=True, help="Time the load on one server and on --nodes; run no queries.")
 @_shared_options
 def tpcds(scale: float, queries: tuple[int, ...], folder: Path | None, **shared: Any) -> None:
     """TPC-DS queries 1–99: times and bytes moved; exit 1 if a query fails or its answer differs."""

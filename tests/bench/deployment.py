@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -26,6 +27,7 @@ from tests.cluster.groups import places
 from tests.cluster.processes import PATIENCE_S, Cluster, Place, node
 
 from .grouped import FAILURE_TIMEOUT, wait_for_groups
+from .serving import served
 from .workload import Workload
 
 COORDINATOR = "n1"
@@ -77,12 +79,7 @@ def open_embedded(workload: Workload, layout: Layout, root: Path) -> Iterator[De
     folder = _directory(root / f"{workload.name}-embedded-{layout.shards}")
     with Database.open(folder / "data", shards=layout.shards, threads=layout.threads) as database:
         session = database.session()
-
-        def load() -> None:
-            workload.load_sharded(session.execute)
-            session.execute("CHECKPOINT")
-
-        _load_once(folder, load)
+        _load_once(folder, partial(_load, workload, session.execute))
         yield Deployment(session.execute)
 
 
@@ -99,17 +96,33 @@ def open_groups(workload: Workload, layout: Layout, root: Path) -> Iterator[Depl
         connect_remote(cluster[COORDINATOR].place.url_for(PATIENCE_S)) as database,
         database.session() as session,
     ):
-
-        def load() -> None:
-            groups = places(list(cluster.nodes), len(cluster.nodes) // layout.replicas, layout.replicas)
+        groups = places(list(cluster.nodes), len(cluster.nodes) // layout.replicas, layout.replicas)
+        if not (folder / _LOADED).exists():
             for name, members in groups.items():
                 session.execute(f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(members)})").close()
-            workload.load_sharded(lambda sql: session.execute(sql).close(), list(groups))
-            session.execute("CHECKPOINT").close()
-
-        _load_once(folder, load)
+            wait_for_groups(cluster)
+        _load_once(folder, partial(_load, workload, session.execute, list(groups)))
         wait_for_groups(cluster)
         yield Deployment(session.execute, cluster)
+
+
+def compare_loads(workload: Workload, layout: Layout) -> None:
+    """Print how long the load and a checkpoint take on one server and on groups."""
+    with tempfile.TemporaryDirectory() as root:
+        folder = _directory(Path(root, f"{workload.name}-server-{layout.shards}"))
+        with (
+            served(folder / "data", _resources(layout), "lines") as server,
+            connect_remote(f"duckraft://{server.host}:{server.port}") as database,
+            database.session() as session,
+        ):
+            _load_once(folder, partial(_load, workload, session.execute))
+        with open_groups(workload, layout, Path(root)):
+            pass
+
+
+def _load(workload: Workload, execute: Callable[[str], Result], groups: Sequence[str] = ()) -> None:
+    workload.load_sharded(lambda sql: execute(sql).close(), groups)
+    execute("CHECKPOINT").close()
 
 
 def _directory(folder: Path) -> Path:
@@ -136,5 +149,9 @@ def _ports(folder: Path, nodes: int) -> list[int]:
 
 
 def _program(layout: Layout, place: Place) -> Sequence[str]:
+    return [*node(place), *_resources(layout)]
+
+
+def _resources(layout: Layout) -> list[str]:
     resources = ["--threads", str(layout.threads), "--memory-limit", layout.memory_limit]
-    return [*node(place), "--shards", str(layout.shards), *resources, "--allow-files"]
+    return ["--shards", str(layout.shards), *resources, "--allow-files"]

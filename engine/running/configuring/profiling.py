@@ -112,7 +112,10 @@ def watch(context: Context, sql: str, result: Result) -> None:
     coverage = context.connections.settings.get(" profiling_coverage", ("",))[0]
     if statement.kind is not StatementKind.QUERY and "all" not in coverage.lower():
         return
-    source = result.source if isinstance(result.source, duck.Connection) else None
+    source = getattr(
+        result.source, "connection", result.source
+    )  # Of a merge over streams, that of the merge.
+    source = source if isinstance(source, duck.Connection) else None
     output = context.kept.get(OUTPUT)
     execution = context.execution
     write = partial(_write, context, execution.statement, execution.started_at, source, form, output)

@@ -24,6 +24,7 @@ from ...participants.instants import with_values
 from ...participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
 from ...participants.markers import LOCKED, NUMBERED, REQUEST
 from ...participants.requests import decoded, encoded
+from ...planner.row_numbers import group_and_rowid
 from ...results.lossless import lossless
 from ...results.opening import exactly
 from ...results.result import Result
@@ -241,8 +242,9 @@ class RemoteParticipant:
 
     def numbered(self, table: Table, shards: Sequence[int]) -> str:
         del shards  # The planner prunes the others by the same conditions.
-        count, columns = len(table.placements), ", ".join(quote_identifier(one.name) for one in table.columns)
-        numbers = f"CAST(rowid % {count} AS INTEGER) AS {SHARD}, rowid // {count} AS {ROW}, rowid"
+        group, row = group_and_rowid(len(table.placements))
+        columns = ", ".join(quote_identifier(one.name) for one in table.columns)
+        numbers = f"CAST({group} AS INTEGER) AS {SHARD}, {row} AS {ROW}, rowid"
         return f"SELECT {numbers}, {columns} FROM {numbered_view(table)}"
 
     @contextmanager

@@ -418,24 +418,19 @@ class _Relation:
 
 
 class StreamedRows:
-    """The rows of a merge over streams: fetched as from a connection, and the streams closed after the last one."""
+    """The rows of a merge over streams: fetched as from a connection, but with the streams' own errors."""
 
     def __init__(self, connection: duck.Connection, streams: Streams) -> None:
-        self._connection = connection
+        self.connection = connection
         self._streams = streams
 
     def fetchmany(self, size: int) -> list[Row]:
         """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
-        rows: list[Row] = self._fetched(lambda: self._connection.fetchmany(size))
-        if not rows:
-            self._streams.close()
-        return rows
+        return self._fetched(lambda: self.connection.fetchmany(size))
 
     def fetchall(self) -> list[Row]:
         """All rows that are left. Raises errors.Error."""
-        rows: list[Row] = self._fetched(self._connection.fetchall)
-        self._streams.close()
-        return rows
+        return self._fetched(self.connection.fetchall)
 
     def _fetched(self, fetch: Callable[[], list[Row]]) -> list[Row]:
         try:

@@ -81,6 +81,7 @@ QUERIES = (
     "SUMMARIZE s.u",
     "SELECT column_name, min, max, count FROM (SUMMARIZE s.u)",
 )
+LAST_DIGITS = r"(?<=\.\d{12})\d+"
 SIZES = re.compile(r"^SELECT count\(\*\), sum\(count\)")
 
 
@@ -110,6 +111,8 @@ def test_every_list_is_that_of_one_duckdb(session: Session, plain: duckdb.DuckDB
         found, wanted = result.fetchall(), expected.fetchall()
         if SIZES.match(sql):
             assert found[0][1] == wanted[0][1]  # Each shard has segments of its own.
+        elif sql.startswith("SUMMARIZE"):  # The last digits of a standard deviation depend on row order.
+            assert re.sub(LAST_DIGITS, "", repr(found)) == re.sub(LAST_DIGITS, "", repr(wanted)), sql
         else:
             assert sorted(map(repr, found)) == sorted(map(repr, wanted)), sql
 

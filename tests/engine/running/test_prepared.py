@@ -63,7 +63,7 @@ def plain() -> duckdb.DuckDBPyConnection:
             ["p(DATE 'infinity')", "p(TIMESTAMP '-infinity')", "p(DATE '0044-03-15 (BC)')", "p(NULL::DATE)"],
         ),
         ("VALUES ($1::VARCHAR, typeof($1))", ["p(TIMESTAMP '20000-01-01')", "p(DATE '9999-12-31')"]),
-        ("SUMMARIZE SELECT k FROM t", ["p"]),
+        ("SUMMARIZE SELECT v FROM t", ["p"]),  # The approximate quantiles of numbers depend on row order.
         ("INSERT INTO t VALUES ($1, $2)", ["p(50, 'a')", "p(51, NULL)"]),
         ("INSERT INTO t SELECT k + $1, $2 FROM t WHERE k < 5", ["p(100, 'b')"]),
         ("UPDATE t SET v = $1 WHERE k < $2 RETURNING k", ["p('new', 1)"]),

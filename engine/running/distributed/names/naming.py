@@ -207,7 +207,11 @@ def _query_in(context: Context, statement: Statement) -> str:
             made = parse_create_table(number_parameters(statement.text))
             return (made.query or "") if made.with_data else ""
         case StatementKind.SETTING:
-            return statement.text if "(" in statement.text else ""
+            return (
+                (listing_sql(context.gateway, statement.text) or statement.text)
+                if "(" in statement.text
+                else ""
+            )
         case StatementKind.CREATE_DEFINITION if statement.object_kind == "TYPE":
             return statement.text
         case kind if kind in _CHANGES_ROWS:

@@ -17,6 +17,7 @@ from ....gateway.connections.transport import arrived, leaving
 from ....gateway.recording import work
 from ....participants.markers import NUMBERED
 from ....planner.plan import MoveKind
+from ....planner.row_numbers import rowid_across_groups
 from ....shards.elsewhere import ROWID, numbered_view
 from ....shards.names import user_table
 from ....sql.parameters import parameters_in
@@ -197,9 +198,9 @@ def _projection(fragment: Fragment, table: Table) -> str:
 
 
 def _numbered(table: Table, place: int) -> str:
-    """A group's part of a table with `rowid`: the group's own numbers, interleaved with those of the other groups."""
+    """A group's part of a table with `rowid`, which is unique across groups."""
     count = len(table.placements)
-    rowid = f"rowid * {count} + {table.placements.index(place)}" if count > 1 else "rowid"
+    rowid = rowid_across_groups(table.placements.index(place), count) if count > 1 else "rowid"
     return f"(SELECT * REPLACE ({rowid} AS rowid) FROM {NUMBERED}({user_table(table)}))"
 
 

@@ -35,8 +35,11 @@ def database(database_with) -> Database:
     ],
 )
 def test_rows_that_a_unique_key_names_are_locked_alone(
-    session: Session, sql: str, locked: list[object]
+    session: Session, configuration: str, sql: str, locked: list[object]
 ) -> None:
+    if configuration == "distributed":  # Both groups lock a unique value, and each has two shards.
+        copies = {"key": 1, "unique": 2, "rows": 4}
+        locked = [one for one in dict.fromkeys(locked) for _ in range(copies[one[0]])]
     session.execute("BEGIN")
     session.execute(sql)
     assert rows(session, LOCKED) == locked
