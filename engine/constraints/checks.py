@@ -99,7 +99,7 @@ class UniqueCheck:
         doubtful = {value for value, shards in known.items() if shards != [] or rows[value] > 1}
         if not doubtful:
             return Counter()
-        self.finder.transactions.held.bring()
+        self.finder.transactions.write_sets.spill()
         shards: set[int] | None = None
         if all(known[value] is not None for value in doubtful):
             shards = {shard for value in doubtful for shard in known[value] or ()}

@@ -65,12 +65,12 @@ class Finder:
         """Whether a unique key has these values, which nobody can take away. Raises errors.Error."""
         parameters: list[object] = []
         queries = asking(shards_of(key, values), "1", key.among(values, parameters))
-        # Rows that wait in a memtable take no value away, and those of all tables would have to stop waiting.
+        # No flush is needed to find them: a write that removes a referenced value never waits in a memtable.
         if len(self.participant(key.table).scan(key.table, queries, parameters, flushes=False)) >= len(
             values
         ):
             return True
-        self.transactions.held.bring()
+        self.transactions.write_sets.spill()
         return len(self.rows(key.table, queries, parameters)) >= len(values)
 
     def count_where(

@@ -15,6 +15,7 @@ from .sessions import session_state
 
 if TYPE_CHECKING:
     from ..results.cache import ResultCache
+    from ..transactions.memtable import Memtable
     from .backups import ArchiveStatus
     from .cluster import NodeState, ReplicaState
     from .gateway import Gateway
@@ -153,6 +154,10 @@ def _of_result_cache(figures: Callable[[ResultCache], Readings]) -> Callable[[Ga
     return lambda gateway: [] if gateway.result_cache is None else figures(gateway.result_cache)
 
 
+def _memtables(gateway: Gateway) -> list[Memtable]:
+    return [store.memtable for store in list(gateway.transactions.stores.values())]
+
+
 def _backup_age_s(status: ArchiveStatus) -> float | None:
     return None if status.last_backup_at is None else time.time() - status.last_backup_at.timestamp()
 
@@ -199,6 +204,28 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         ("outcome",),
     ),
     Metric("duckraft_locks", MetricKind.GAUGE, "Locks that are `held` or `waited for`.", _locks, ("state",)),
+    Metric(
+        "duckraft_row_cache_lookups_total",
+        MetricKind.COUNTER,
+        "Row cache lookups: `hit` or `miss`.",
+        lambda gateway: [
+            (("hit",), sum(one.cache.hits for one in _memtables(gateway))),
+            (("miss",), sum(one.cache.misses for one in _memtables(gateway))),
+        ],
+        ("outcome",),
+    ),
+    Metric(
+        "duckraft_row_cache_bytes",
+        MetricKind.GAUGE,
+        "Estimated memory used by the row cache.",
+        lambda gateway: alone(sum(one.cache.size_bytes for one in _memtables(gateway))),
+    ),
+    Metric(
+        "duckraft_memtable_flushes_total",
+        MetricKind.COUNTER,
+        "Batches of committed point writes given to DuckDB.",
+        lambda gateway: alone(sum(one.flushes for one in _memtables(gateway))),
+    ),
     Metric(
         "duckraft_result_cache_queries_total",
         MetricKind.COUNTER,

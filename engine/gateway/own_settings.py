@@ -26,6 +26,7 @@ VARIABLE = "duckraft_settings"
 
 REVOCABLE_READS = "duckraft_revocable_reads"
 
+FAST_PATH = "fast_path"
 READER = "duckraft_option"
 """The macro that reads one setting. Its name is as long as `current_setting`, whose place it takes."""
 
@@ -183,6 +184,13 @@ _ALL = (
         "hash, reference",
         "Sharding of a CREATE TABLE without a clause: primary key hash or reference table",
         _one_of("default_table_strategy", ("hash", "reference")),
+    ),
+    OwnSetting(
+        FAST_PATH,
+        "on",
+        "on, off, verify",
+        "Whether statements by primary key use write sets and the row cache",
+        lambda value: "verify" if value.lower() == "verify" else _switch(FAST_PATH)(value),
     ),
     OwnSetting(
         "dialect",

@@ -56,7 +56,7 @@ def answer(gateway: Gateway, connections: SessionConnections, request: bytes) ->
     transactions.check_usable()
     transactions.lock_catalog()
     transactions.snapshots.let_go()
-    transactions.held.bring()
+    transactions.write_sets.spill()
     table = gateway.catalog.table(*name)
     if table is None:
         raise ProgrammingError(f'Table with name "{name[1]}" does not exist!', sqlstate="42P01")

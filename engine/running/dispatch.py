@@ -142,6 +142,7 @@ _MANY = 1 << 30
 _GONE_TO_GROUPS = "a table of the statement is over groups by now"
 _REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
 """What may do so. A statement of a known shape is not taken apart to find that out."""
+_NEVER_KNOWN = re.compile(r"(?i)\s*(?:begin|commit|end|rollback|set|create|drop|alter)\b")
 _CLOSES = re.compile(r"PARTITIONS CLOSE\b")
 _MAY_TAKE_AWAY = re.compile(r"(?i)\s*(?:drop|alter|create|--|/\*)")
 _MAY_NAME = frozenset(
@@ -426,16 +427,11 @@ def _run_anew(context: Context, statement: Statement, parameters: Parameters) ->
         return kept
     is_hidden = bool(context.temporaries) and temporary.hides(context, sql)
     if not is_hidden:
-        known = small_writes.run_small(context, sql, parameters) or small_writes.run_list(
-            context, sql, parameters
-        )
-        if known is None:
-            _bring_held(context, statement)
-            known = queries.run_routed(context, sql, parameters)
+        known = _run_known(context, statement, parameters)
         if known is not None:
             return known
     else:
-        _bring_held(context, statement)
+        _spill(context, statement)
         if (spelled := temporary.spelled_out(context, statement)) is not None:
             statement, is_hidden = spelled, False
     if statement.kind is StatementKind.EMPTY:
@@ -444,12 +440,34 @@ def _run_anew(context: Context, statement: Statement, parameters: Parameters) ->
         return _run_unknown(context, statement, parameters, is_hidden=is_hidden)
 
 
-def _bring_held(context: Context, statement: Statement) -> None:
-    """Let DuckDB have the rows that the session's transaction has only noted, if the statement may look."""
+def _run_known(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
+    """Run a statement of a shape that needs no planning; None for any other."""
+    if not context.gateway.placed.tables or _NEVER_KNOWN.match(sql := statement.written):
+        _spill(context, statement)
+        return None
+    from .dml.point import execution as point  # Late: it needs sqlglot.
+
+    transaction = context.connections.transactions.current
+    if transaction is None or not transaction.implicit:  # Else it is a part of another statement.
+        result = point.run_point(context, sql, parameters)
+        if result is None and context.gateway.catalog.sequences:
+            result = point.run_serial(context, statement, lambda keyed: _run_anew(context, keyed, parameters))
+        if result is not None:
+            return result
+    if (result := small_writes.run_small(context, sql, parameters)) is None:
+        _spill(context, statement)
+        result = queries.run_routed(context, sql, parameters)
+    if result is not None:
+        point.accept(context, sql)
+    return result
+
+
+def _spill(context: Context, statement: Statement) -> None:
+    """Give DuckDB the write sets of the session's transaction, if the statement may need them."""
     transactions = context.connections.transactions
     if transactions.explicit is not None and statement.kind is not StatementKind.TRANSACTION:
         transactions.snapshots.catch_up()
-        transactions.held.bring()
+        transactions.write_sets.spill()
 
 
 def _run_unknown(

@@ -323,7 +323,7 @@ def _hold_snapshot(context: Context, *, is_on: bool) -> Result:
         raise snapshot_under_locks()
     elif transaction.isolation is not Isolation.SERIALIZABLE:  # Its locks keep what it reads as it is.
         transactions.lock_catalog(reads=True)
-        transactions.held.bring()
+        transactions.write_sets.spill()
         transactions.snapshots.hold_now(transaction)
     return Result((), verb)
 

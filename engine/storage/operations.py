@@ -23,13 +23,14 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
+from itertools import groupby, islice
 from typing import Any, NamedTuple, cast
 
 from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
 from ..types import Parameters
 from . import duck
+from .row_writes import RowWrites, add_logged, is_logged
 from .rows import Rows, bound
 from .settings import Settings, in_force
 from .value_codec import read_value, write_value
@@ -40,6 +41,7 @@ STORE_PREPARED, RUN_PREPARED = "STORE PREPARED", "RUN PREPARED"
 MOST_JOINED = 256
 """How many inserts become one statement at most."""
 
+_MOST_MERGED = 2048
 _VECTOR_ROWS = 2048
 _HEAD = struct.Struct("<BI")
 _ROWS = struct.Struct("<BQ")
@@ -204,10 +206,23 @@ def _decode_one(data: bytes, at: int) -> tuple[Operation, int]:
 
 
 def joined(operations: Iterable[Operation]) -> Iterator[Operation]:
-    """Operations that do the same in the same order, with as many rows in one INSERT as may be.
+    """Operations that have the same effect, with as many rows in one statement as may be.
 
     Measured: 5000 inserts of one row take 3.4 s one by one, and 0.2 s so.
     """
+    for are_rows, group in groupby(operations, key=lambda one: is_logged(one.sql)):
+        yield from (_merged if are_rows else _joined_inserts)(group)
+
+
+def _merged(operations: Iterator[Operation]) -> Iterator[Operation]:
+    while some := list(islice(operations, _MOST_MERGED)):
+        tables: dict[str, RowWrites] = {}
+        for operation in some:
+            add_logged(tables, operation.sql, list(operation.parameters or ()))
+        yield from (Operation(*batch) for table, writes in tables.items() for batch in writes.batches(table))
+
+
+def _joined_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:
     for head, group in groupby(operations, key=lambda one: (one.sql[: one.head], one.settings)):
         if not head[0]:
             yield from group  # One at a time: the parts of a load may not fit into memory together.

@@ -100,7 +100,7 @@ class _Commit:
             if writer.rows:
                 continue
             with self._stores[number].mutex:
-                self._held.enter_context(self._stores[number].memtable.shut(self._transaction))
+                self._stores[number].memtable.flush()
         for number in self._writers:
             store = self._stores[number]
             with store.books:

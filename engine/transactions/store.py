@@ -28,9 +28,10 @@ from .failures import REOPEN, behind
 from .gate import CommitGate
 from .gathering import Crowd
 from .group_commit import GroupCommit
-from .memtable import Memtable, PlainRow
+from .memtable import Memtable
 from .participant import Participant
 from .staged_writes import StagedWrites
+from .write_set import WriteSet
 
 CHECKPOINT_BYTES = 64 << 20
 CHECKPOINT_ENTRIES = 100_000
@@ -86,8 +87,6 @@ class ShardStore:
         """Held while commits are put into the log that are applied together."""
         self.need_not_wait: Callable[[int], None] = lambda _: None
         """Told of the sequence of each commit that waits for no other node."""
-        self.is_replicated = False
-        """Whether a commit is durable only when other nodes have it."""
         self.on_applied: Callable[[int], None] = lambda _: None
         """Told of the sequence of each commit of this shard alone that can be seen."""
         self._statements: OrderedDict[str, duck.Statement | None] = OrderedDict()
@@ -100,7 +99,7 @@ class ShardStore:
         self.overrun_backups = 0
         """How often its file may have changed under a backup."""
         self.memtable = Memtable(instance, number, self._note_applied, has_log=log is not None)
-        self.group = GroupCommit(self, instance, gate, applying, crowd)
+        self.group = GroupCommit(self, gate, applying, crowd)
 
     def read_applied(self) -> None:
         """Find out how far the shard's file has come. Raises errors.Error."""
@@ -169,8 +168,8 @@ class ShardStore:
         Raises errors.Error; then the shard has failed, since its file no longer follows its log.
         """
         try:
-            self.memtable.bring()  # Seldom: whoever commits has done it before the log had anything.
-            with interruption.undisturbed():
+            self.memtable.flush()  # Seldom: whoever commits has done it before the log had anything.
+            with interruption.undisturbed(), self.memtable.cache.changing(None):
                 if staged is not None:
                     self._execute(staged, "COMMIT")
                 self._execute(connection, "COMMIT")
@@ -179,7 +178,6 @@ class ShardStore:
             raise behind(error) from None
         self.applied = sequence
         self.commits += 1
-        self.memtable.forget_keys()
 
     def checkpoint(self, *, is_urgent: bool = False) -> bool:
         """Bring what was applied into the shard's file, and take from the log what is not needed any more.
@@ -222,7 +220,7 @@ class ShardStore:
             return False
         self.overrun_backups += self._backups
         self._staged.discard()  # On all shards: a writer also has a snapshot of those that it has read.
-        self.memtable.bring()
+        self.memtable.flush()
         crashpoints.reach("checkpoint-begun")
         connection = self._instance.cursor()
         try:
@@ -284,23 +282,15 @@ class ShardStore:
         """Give up the connections and the log. Raises errors.Error; then DuckDB must write no file any more."""
         self._staged.discard()
         self.memtable.close()
-        self.group.close()
         if self.log is not None:
             with self.mutex:  # A commit that is on its way is noted, too, or the log refuses it.
                 self.log.close()
                 self._note(self._instance)
 
-    def keep(self, rows: Sequence[PlainRow], sequence: int) -> None:
+    def keep(self, rows: WriteSet, sequence: int) -> None:
         """Take rows into the memtable whose entry has this sequence. The caller holds `mutex` and is in the gate."""
         self.memtable.add(rows, sequence)
-        self.count_commit()
-
-    def count_commit(self) -> None:
-        """The memtable has one more commit. The caller holds `mutex` and is in the gate."""
         self.commits += 1
-        if self.memtable.must_flush:
-            with suppress(Error):  # Who reads or changes the shard next will hear of it.
-                self.memtable.bring()
 
     def _execute(self, connection: duck.Connection, sql: str, parameters: Parameters = None) -> None:
         """Run one of the few statements that come again and again, parsed once."""

@@ -16,8 +16,7 @@ from ..lazy import dataclass
 from ..sql.isolation import Isolation
 
 if TYPE_CHECKING:
-    from ..storage.operations import Operation
-    from .memtable import PlainRow
+    from .write_set import WriteSet
     from .writer import ShardWriter
 
 
@@ -34,25 +33,15 @@ class State(StrEnum):
 
 
 @dataclass(slots=True, eq=False)
-class HeldPart:
-    """Rows for one shard that wait for their transaction's COMMIT, or for a statement that may see them.
-
-    operations: what the log gets, by row.
-    """
-
-    rows: list[PlainRow] = field(default_factory=list)
-    operations: list[Operation] = field(default_factory=list)
-
-
-@dataclass(slots=True, eq=False)
 class Transaction:
     """Used by the thread of its session; others read it for SHOW TRANSACTIONS.
 
     id: sortable, unique in the whole system; the younger is greater. implicit: whether it is one statement that nobody
     began. snapshot: for REPEATABLE READ, the number of the last commit that it sees, once it has looked. locked: what
     it holds exclusively: (rows of a table on a shard, key or None for all). modes: how these tables are replicated; an
-    empty one is the cluster's. sequence: up to where the cluster's log has what it has committed; 0 for nothing. held:
-    by shard, rows that DuckDB does not have yet. has_looked: whether it has read or written. keeps_definitions: whether
+    empty one is the cluster's. sequence: up to where the cluster's log has what it has committed; 0 for nothing.
+    write_sets: by shard, its writes that DuckDB does not have yet.
+    has_looked: whether it has read or written. keeps_definitions: whether
     nobody can change them before it ends. statement: the one that runs, or ran last. committed: whether it ended so.
     is_counted: False if another one has to run its statement. is_decided: whether another database has decided that it
     commits, so that nothing holds it. phases: of its commit, each with when it began, in seconds since 1970.
@@ -70,7 +59,7 @@ class Transaction:
     implicit: bool = False
     state: State = State.ACTIVE
     writers: dict[int, ShardWriter] = field(default_factory=dict)
-    held: dict[int, HeldPart] = field(default_factory=dict)
+    write_sets: dict[int, WriteSet] = field(default_factory=dict)
     snapshot: int | None = None
     locked: list[tuple[Hashable, Hashable | None]] = field(default_factory=list)
     modes: set[str] = field(default_factory=set)
@@ -102,13 +91,13 @@ class Transaction:
     @property
     def has_written(self) -> bool:
         """Whether it has changed anything so far, so that its reads differ from those of others."""
-        return bool(self.held) or any(writer.changed for writer in self.writers.values())
+        return bool(self.write_sets) or any(writer.changed for writer in self.writers.values())
 
     @property
     def changed_shards(self) -> list[int]:
         """The database's shards that it has changed so far. Any thread may ask."""
         changed = [number for number, writer in list(self.writers.items()) if writer.changed]
-        return sorted({*changed, *list(self.held), *self.prepared_shards})
+        return sorted({*changed, *list(self.write_sets), *self.prepared_shards})
 
     def enter(self, phase: str) -> None:
         """A phase of its commit begins."""

@@ -84,7 +84,7 @@ class Transactions:
         applying: Callable[[Sequence[int]], AbstractContextManager[None]],
         statement: Callable[[str], str] = lambda _owner: "",
     ) -> None:
-        self.gate = CommitGate(self.show, self._show_now)
+        self.gate = CommitGate(self.show, self.show)
         self.holds = CommitHolds()
         self.lull: Lull | None = None
         self.locks = Locks(statement)
@@ -121,7 +121,6 @@ class Transactions:
         settle = partial(settle_outcomes, self.stores)
         store = ShardStore(number, log, instance, self.gate, self._applying, settle, self.staged, self._crowd)
         if self.cluster_log is not None:
-            store.is_replicated = True
             store.appending = self.cluster_log.appending
             store.need_not_wait = self.cluster_log.need_not_wait
             store.on_applied = self.cluster_log.applied
@@ -135,10 +134,6 @@ class Transactions:
         """
         for number in list(self.stores) if numbers is None else numbers:
             self.stores[number].memtable.flush()
-
-    def _show_now(self, numbers: Collection[int] | None) -> None:
-        for number in list(self.stores) if numbers is None else numbers:
-            self.stores[number].memtable.bring()
 
     def recover(self, instance: duck.Connection) -> list[ExpressionIndex]:
         """Finish what a crash interrupted, before anybody reads or writes. Raises errors.Error.
@@ -238,7 +233,7 @@ class Transactions:
 
     def binds(self, transaction: Transaction, *, counts_advisory: bool = True) -> bool:
         """Whether a transaction has changes or locks, which only the node has on which it began."""
-        return bool(transaction.writers or transaction.held or transaction.defines) or any(
+        return bool(transaction.writers or transaction.write_sets or transaction.defines) or any(
             resource != CATALOG and (counts_advisory or resource[0] != "advisory")
             for resource in self.locks.held(transaction.id)
         )
@@ -270,6 +265,8 @@ class Transactions:
             transaction.sequence = max(transaction.sequence, writer.sequence)
         transaction.committed = True
         self._end(transaction)
+        for writer in writers:
+            writer.store.memtable.flush_if_due()
         if self.cluster_log is not None and transaction.sequence:
             # Others see it by now, and have its locks: a slow replica keeps only its session waiting.
             transaction.enter("acknowledge")
@@ -362,7 +359,7 @@ class Transactions:
         if transaction.committed and transaction.on_committed is not None:
             transaction.on_committed()
         transaction.state = State.ENDED
-        transaction.held.clear()
+        transaction.write_sets.clear()
         if transaction.is_counted:
             self.count("committed" if transaction.committed else "rolled back")
         self.active.pop(transaction.id, None)

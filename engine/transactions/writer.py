@@ -8,17 +8,19 @@ Leaves to others: when to commit and how (`store.py`, `commit.py`), the locks th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import Error
 from ..storage import duck
 from ..storage.log import EntryKind
 from ..storage.operations import Operation, apply, decode, encode, joined
+from ..storage.row_writes import unmarked
 from ..storage.settings import Settings, deviating
 from ..types import Parameters
-from .memtable import PlainRow
 from .staged_writes import roll_back_and_close
+from .write_set import WriteSet
 
 if TYPE_CHECKING:
     from .store import ShardStore
@@ -43,7 +45,7 @@ class ShardWriter:
         self.base: tuple[int, int] | None = None
         """How many commits of the shard, and of the reference tables, its snapshot shows; None if nobody asks."""
         self.is_open = False
-        self.rows: Sequence[PlainRow] = ()
+        self.rows: WriteSet | None = None
         """What the memtable gets with the commit. Then there is no DuckDB transaction, and nothing else is changed."""
         self.staged: duck.Connection | None = None
         """In COMMIT PREPARED: the prepared transaction's own connection, which commits or rolls back with this one."""
@@ -99,10 +101,17 @@ class ShardWriter:
         self.changed = True
         if not self.recording:
             return
-        self._pending.append(operation)
+        sql = unmarked(operation.sql)
+        self._pending.append(operation if sql is operation.sql else replace(operation, sql=sql))
         may_log = self.store.log is not None and not self._keeps
         if operation.rows is not None and may_log and self._has_many_rows():
             self.log_pending()
+
+    def record_rows(self, writes: WriteSet) -> None:
+        """As `record`, for a write set."""
+        self.changed = True
+        if self.recording:
+            self._pending += writes.operations()
 
     def log_pending(self) -> None:
         """Have the log take now what it would get with the commit. Raises errors.Error."""
@@ -121,7 +130,7 @@ class ShardWriter:
 
     def inline(self) -> bytes:
         """The operations that are not in the log yet, for the entry that ends the transaction or prepares it."""
-        return encode(list(joined(self._pending))) if self._pending else b""
+        return encode(self._pending) if self._pending else b""
 
     def bodies(self) -> Iterator[bytes]:
         """All its operations in their order, encoded, in pieces of any size."""

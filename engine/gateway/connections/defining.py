@@ -123,7 +123,7 @@ class Defining:
         if transaction.snapshot is not None:
             transaction.unseen |= tables_of(own.shared.snapshots.changed_since(transaction.snapshot))
         own.snapshots.let_go()
-        own.held.bring()
+        own.write_sets.spill()
         own.keys.before_definition(is_affected)
         if transaction.has_written:
             self._before_commit()

@@ -111,7 +111,7 @@ class KeyChecking:
 
     def _run(self, checks: Sequence[Check]) -> None:
         if checks:
-            self._transactions.held.bring()
+            self._transactions.write_sets.spill()
         for check in checks:
             check.run()
 

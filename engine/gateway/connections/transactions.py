@@ -9,7 +9,7 @@ statements do (`running`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
@@ -26,23 +26,20 @@ from ...shards.elsewhere import numbered_view
 from ...shards.names import shard_table
 from ...sql.isolation import Isolation
 from ...storage import duck, interruption
-from ...storage.operations import Operation
 from ...storage.settings import Settings
 from ...transactions.expression_indexes import check_new_rows
-from ...transactions.group import SmallWrite
 from ...transactions.locks import Resource
-from ...transactions.memtable import PlainRow
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import CATALOG, Transactions, rows_of
 from ...transactions.writer import ShardWriter
 from ..recording import note_phases
 from .beside import Beside
 from .defining import Defining
-from .held_rows import HeldRows
 from .key_checking import Check, CheckingState, KeyChecking
 from .preparing import Preparing
 from .savepoints import Savepoint, Savepoints
 from .snapshots import SessionSnapshots
+from .write_sets import SessionWriteSets
 
 if TYPE_CHECKING:
     from ...transactions.waiting import IfTaken
@@ -85,7 +82,7 @@ class SessionTransactions:
         """While a change runs at the gateway: what the transaction has written before."""
         self._savepoints = Savepoints()
         self.keys = KeyChecking(self)
-        self.held = HeldRows(self)
+        self.write_sets = SessionWriteSets(self, connections)
         self.preparing = Preparing(self)
         self.beside = Beside()
         self.definitions = Defining(self, self._savepoints, before_commit)
@@ -120,7 +117,7 @@ class SessionTransactions:
             return False
         try:
             self.snapshots.let_go()
-            self.held.finish()
+            self.write_sets.finish()
             self._finish_checks(transaction)
             with self.definitions.committing(transaction):
                 self._commit(transaction)
@@ -145,7 +142,7 @@ class SessionTransactions:
         """
         transaction = self.open()
         self.snapshots.let_go()
-        self.held.finish(rebuilds=True)
+        self.write_sets.finish(rebuilds=True)
         self._finish_checks(transaction)
         # It acquires no more locks on rows, so it stays serializable without these.
         self.shared.locks.release_revocable(transaction.id)
@@ -301,7 +298,7 @@ class SessionTransactions:
     def savepoint(self, name: str) -> None:
         """SAVEPOINT. Raises errors.Error."""
         transaction = self.open()
-        self.held.bring()
+        self.write_sets.spill()
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
         level, made = self.definitions.level, self.beside.mark()
         self._savepoints.add(Savepoint(name, marks, level, made, self.keys.state()))
@@ -314,8 +311,8 @@ class SessionTransactions:
         """ROLLBACK TO: undo what was changed since; a transaction that failed since goes on. Raises errors.Error."""
         transaction = self.open()
         savepoint = self._savepoints.go_back(name)
-        transaction.held.clear()  # They came later.
-        self.held.forget()
+        transaction.write_sets.clear()  # They came later.
+        self.write_sets.forget()
         self.keys.restore(savepoint.checks)
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
         now = (self.definitions.level, marks, self.beside.mark())
@@ -390,6 +387,7 @@ class SessionTransactions:
         try:
             yield transaction
             if transaction.has_written:
+                self.write_sets.finish()
                 self._before_commit()
             self._commit(transaction)
         finally:
@@ -405,69 +403,6 @@ class SessionTransactions:
         """
         with self.changing("") as transaction:
             yield {number: self._writer(transaction, number, is_certain=is_certain) for number in numbers}
-
-    def write_small(self, number: int, write: SmallWrite) -> None:
-        """Run and commit the one statement of a transaction that nobody began, together with those of others.
-
-        number: the database's shard. What it writes is locked already. Raises errors.Error.
-        """
-        transaction = self.open()
-        invariant(transaction.implicit, "the statement has a transaction of its own")
-        self.shared.check_takes_changes(transaction)
-        interruption.decide()
-        transaction.state = State.COMMITTING
-        write.is_asynchronous = self.shared.is_asynchronous(transaction)
-        write.indexes = self.shared.indexes_written(transaction)
-        try:
-            with self.shared.holds.committing():
-                self.shared.stores[number].group.write(write)
-        except Error as error:
-            transaction.state = State.ACTIVE
-            if not error.outcome_known:
-                self.shared.leave_in_doubt(transaction, [number], error)
-            raise
-        transaction.state = State.ACTIVE
-        if write.committed is not None:
-            transaction.sequence = write.sequence
-            self.shared.snapshots.changed(write.committed, transaction.locked)
-
-    def write_rows(self, rows: Mapping[int, Sequence[PlainRow]], operations: Mapping[int, Operation]) -> bool:
-        """Have the transaction of a statement commit plain rows by the logs of their shards alone.
-
-        operations: what the logs get, by shard of the database, as the rows. False, and nothing is done, if the key of
-        one may be taken. What it writes is locked already. Raises errors.Error.
-        """
-        transaction = self.open()
-        invariant(transaction.implicit, "the statement has a transaction of its own")
-        for number, some in rows.items():
-            store = self.shared.stores[number]
-            with store.mutex:
-                if not store.memtable.takes(some):
-                    return False
-        for number, some in rows.items():
-            self.leave_to_log(number, some, [operations[number]])
-        return True
-
-    def leave_to_log(
-        self,
-        number: int,
-        rows: Sequence[PlainRow],
-        operations: Iterable[Operation],
-        *,
-        rebuilds: bool = False,
-    ) -> None:
-        """Have the transaction, which has changed nothing else on the shard, commit rows there by the log alone.
-
-        rebuilds: as `ShardWriter` takes it.
-        """
-        transaction = self.open()
-        writer = ShardWriter(
-            self.shared.stores[number], self._connections.gateway, transaction.log_id, rebuilds=rebuilds
-        )
-        writer.rows = rows
-        for operation in operations:
-            writer.record(operation)
-        transaction.writers[number] = writer
 
     def writers(self) -> dict[int, duck.Connection]:
         """By shard that the transaction has changed, the connection that sees the changes."""
@@ -536,7 +471,7 @@ class SessionTransactions:
         """The transaction has ended, and with it its savepoints and snapshots."""
         self._savepoints.clear()
         self.keys.clear()
-        self.held.forget()
+        self.write_sets.forget()
         self.snapshots.release(verb)
         if verb == "ROLLBACK":
             self.beside.undo(self._connections.gateway)

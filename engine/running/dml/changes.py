@@ -33,6 +33,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
     """INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY … FROM, with the triggers that it fires."""
     from .drawn_values import keys_drawn  # Late, as all of these: they need the planner.
     from .events import has_steps
+    from .point.execution import accept
     from .shapes import WriteShapes
 
     sql = statement.text
@@ -43,6 +44,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
         if not has_steps(context, statement):
             with keys_drawn(context, statement) as keyed:
                 result = _run(context, keyed, parameters)
+            accept(context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped)
             if not context.has_own_macros:
                 context.gateway.shared(WriteShapes).learn(sql, parameters)
             return result

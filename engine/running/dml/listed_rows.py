@@ -15,7 +15,7 @@ from ...sql.listed import LONG, Listed, first_row
 from ...storage.rows import HANDED_IN
 from ...types import quote_identifier
 from ..context import Context
-from . import small_writes, temporary
+from . import temporary
 from .columns import insertable_columns
 from .handing_in import handed_in
 
@@ -56,7 +56,9 @@ def run_listed(
     if not listed.is_certain():
         return None
     check(f"{head}({', '.join(['NULL'] * len(given))})")
-    if (result := small_writes.run_list(context, sql, None)) is not None:
+    from .point.execution import run_point  # Late: it needs sqlglot.
+
+    if (result := run_point(context, sql, None)) is not None:
         return result
     values = ", ".join(
         f"CAST({_text(f'c{at}', listed, column.type)} AS {column.type})" for at, column in enumerate(given)

@@ -44,24 +44,6 @@ LONGEST_TEXT = 4096
 """Characters; longer statements are seldom sent twice."""
 
 
-@dataclass(frozen=True, slots=True)
-class RowText:
-    """The row of `INSERT INTO t (a, b) VALUES (…)`, so that many such inserts can be written as one.
-
-    head: the text before the row. pieces: that of the row, between its literals.
-    """
-
-    head: str
-    pieces: tuple[str, ...]
-
-    def row(self, literals: Sequence[str]) -> str:
-        """The row with these literals; parameters in it are `?`, in their order."""
-        if not literals:
-            return self.pieces[0]
-        filled = [part for pair in zip(self.pieces, literals, strict=False) for part in pair]
-        return "".join([*filled, self.pieces[-1]])
-
-
 @dataclass(frozen=True, slots=True, eq=False)
 class WriteShape:
     """What is known of all statements of one shape.
@@ -71,9 +53,8 @@ class WriteShape:
     is_replayable: whether its text has the same effect each time that it runs on the same rows of its keys, under the
     same settings. has_instants: whether it has once values stand in place of `now()` and its like. is_zoned: whether
     the time zone among these settings matters, whatever the parameters. returning: whether it gives rows.
-    updates_several: whether it has several rows for those that are in conflict with them. row_text: for an INSERT of
-    one row that can be written together with others; None for any other. keys: those that duckraft keeps, if it can
-    break any.
+    updates_several: whether it has several rows for those that are in conflict with them.
+    keys: those that duckraft keeps, if it can break any.
     """
 
     table: Table
@@ -87,7 +68,6 @@ class WriteShape:
     returning: bool
     updates_several: bool
     pinned: PinnedRows | DealtRows
-    row_text: RowText | None
     keys: InsertedKeys | None = None
 
     def known(self, parameters: Parameters, literals: Sequence[str]) -> KnownWrite | None:
@@ -99,8 +79,7 @@ class WriteShape:
         shards = {shard for shard, _ in keys or ()}
         if keys is None or len(shards) != 1:
             return None
-        row = None if self.row_text is None or not is_sequence else self.row_text.row(literals)
-        return KnownWrite(self, shards.pop(), keys, row, self.is_zoned or _any_zoned(parameters), literals)
+        return KnownWrite(self, shards.pop(), keys, self.is_zoned or _any_zoned(parameters), literals)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -108,15 +87,12 @@ class KnownWrite:
     """One statement of a known shape.
 
     shard: the number of the database's shard that runs it. keys: those of all rows that it reads or writes, for the
-    locks. row: its row as text; behind `shape.row_text.head`, rows of many such statements make one that does what all
-    of them do, with their parameters one after another. None if it must run alone. is_zoned: whether the session's time
-    zone may matter. literals: those of its text.
+    locks. is_zoned: whether the session's time zone may matter. literals: those of its text.
     """
 
     shape: WriteShape
     shard: int
     keys: tuple[PinnedKey, ...]
-    row: str | None
     is_zoned: bool
     literals: Sequence[str]
 
@@ -218,12 +194,7 @@ class WriteShapes:
         pinned: PinnedRows | DealtRows | None = found.pinned
         if isinstance(pinned, PinnedRows):
             pinned = with_slots(pinned, markers)
-        if pinned is None:
-            return None
-        row_text = found.row_text
-        if row_text is not None:
-            row_text = _with_gaps(row_text, markers)
-        return replace(found, pinned=pinned, row_text=row_text)
+        return None if pinned is None else replace(found, pinned=pinned)
 
     def _inserted_keys(
         self, shape: WriteShape, text: str, breaks: TableKeys, markers: Sequence[str]
@@ -243,21 +214,18 @@ class WriteShapes:
         if pinned is None or mixes_up(parts, pinned.count):
             return None
         replayable, instants = self._replayable(table, text)
-        plain = replayable and not parts.prefix and not parts.tail and parts.verb == "INSERT INTO"
-        row_text = _row_text(text) if plain and pinned.count == 1 else None
         return WriteShape(
             table,
             self._gateway.catalog.version,
             "INSERT",
             "INSERT 0",
-            _parameter_count(text),
+            parameter_count(text),
             replayable,
             instants,
             instants or mentions_time_zone(text, _types(table), None),
             parts.returning,
             parts.updates_several,
             pinned,
-            row_text,
         )
 
     def _change(self, text: str, parameters: Parameters) -> WriteShape | None:
@@ -271,14 +239,13 @@ class WriteShapes:
             self._gateway.catalog.version,
             parts.verb,
             parts.verb,
-            _parameter_count(text),
+            parameter_count(text),
             replayable,
             instants,
             instants or mentions_time_zone(text, _types(planned.table), None),
             parts.returning is not None,
             False,
             planned.pinned,
-            None,
         )
 
     def _replayable(self, table: Table, text: str) -> tuple[bool, bool]:
@@ -338,38 +305,10 @@ def _with_slot(constant: Constant, slots: Mapping[str | int, int]) -> Constant |
     return None if slot is None else replace(constant, slot=slot)
 
 
-def _row_text(text: str) -> RowText | None:
-    """The row of an INSERT of one row, if its parameters stand in their order, each once."""
-    lexemes = significant(text)
-    start = next(index for index, lexeme in enumerate(lexemes) if lexeme.upper == "VALUES") + 1
-    parameters = [lexeme.text for lexeme in lexemes if lexeme.kind is Kind.PARAMETER]
-    if parameters != [f"${number}" for number in range(1, len(parameters) + 1)]:
-        return None
-    pieces: list[str] = []
-    position = lexemes[start].start
-    for lexeme in lexemes[start:]:
-        if lexeme.kind is Kind.PARAMETER:
-            pieces += [text[position : lexeme.start], "?"]
-            position = lexeme.end
-    return RowText(text[: lexemes[start].start], ("".join([*pieces, text[position : lexemes[-1].end]]),))
-
-
-def _with_gaps(row_text: RowText, markers: Sequence[str]) -> RowText | None:
-    """The text of a row with gaps for its literals; None if some literal is not in the row."""
-    pieces: list[str] = []
-    (rest,) = row_text.pieces
-    for marker in markers:
-        before, found, rest = rest.partition(marker)
-        if not found:
-            return None
-        pieces.append(before)
-    return RowText(row_text.head, (*pieces, rest))
-
-
 def _types(table: Table) -> list[str]:
     return [column.type for column in table.columns]
 
 
-def _parameter_count(text: str) -> int:
+def parameter_count(text: str) -> int:
     """How many values a numbered text takes."""
     return len({lexeme.text for lexeme in significant(text) if lexeme.kind is Kind.PARAMETER})

@@ -1,30 +1,24 @@
-"""Small writes of a known shape: they skip parsing and planning and, outside of BEGIN, share a commit with others.
+"""Writes of a known shape that DuckDB runs on one shard: they skip parsing and planning.
 
-Promises: such a write does what it would do on the road of every other change (`changes.py`).
-Leaves to others: which writes are known (`running/dml/shapes.py`), how they are run together
-(`transactions/group.py`).
+Promises: such a write does what it would do in `changes.py`.
+Leaves to others: which writes are known (`shapes.py`), and those that need no DuckDB (`point`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from ...gateway.recording import CHANGE, work
 from ...results.result import Result
-from ...shards.names import table_on
 from ...sql.classify import begins_as_write
-from ...sql.fingerprint import literal_value
 from ...sql.insert import parse_insert
 from ...storage.operations import Operation
 from ...storage.settings import without_time
-from ...transactions.group import SmallWrite
 from ...transactions.transaction import State
 from ...types import Parameters
 from ..context import Context
 
 if TYPE_CHECKING:
-    from ...transactions.memtable import PlainRow
     from .shapes import KnownWrite
 
 
@@ -39,17 +33,6 @@ def run_small(context: Context, sql: str, parameters: Parameters) -> Result | No
 
         check_listed(context.gateway, context.connections, sql, parameters)
     return result
-
-
-def run_list(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run an INSERT of a few plain rows on several shards; None if it is none. Raises errors.Error."""
-    if sql[:6].upper() != "INSERT" or not context.gateway.catalog.tables or context.has_own_macros:
-        return None
-    if context.connections.transactions.is_remote:
-        return None
-    from . import small_lists  # Late: it needs the planner.
-
-    return small_lists.run_list(context, sql, parameters)
 
 
 def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
@@ -78,25 +61,8 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
         elif not shape.keys.admit(context, target, parameters, known.literals):
             transaction.is_counted = not transaction.implicit
             return None
-        head = None if known.row is None or shape.row_text is None else shape.row_text.head
-        plain = None
-        if head is not None and transactions.shared.stores[known.shard].memtable.asks_keys():
-            plain = _plain(context, known, parameters)
-        if not transaction.implicit:
-            if plain is None:
-                transactions.held.bring()
-            elif _hold(context, known, plain, parameters):
-                return Result((), f"{shape.tag} 1", rowcount=1)
-        if shape.has_instants or not transaction.implicit:
-            return _run_within(context, known, sql, parameters)
-        write = SmallWrite(transaction.id, sql, parameters, shape.returning, head, known.row or "")
-        write.wants_exact = context.connections.wants_exact
-        write.plain = plain
-        if shape.verb == "INSERT" and plain is None:
-            write.fills = (table_on(known.shard, shape.table.schema, shape.table.name),)
-        transactions.write_small(known.shard, write)
-    result = Result(write.columns, f"{shape.tag} {write.count}", rows=write.rows, rowcount=write.count)
-    return _exactly(context, result)
+        transactions.write_sets.spill(ends_run=shape.verb != "INSERT")
+        return _run_within(context, known, sql, parameters)
 
 
 def _run_as_written(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
@@ -111,29 +77,6 @@ def _run_as_written(context: Context, known: KnownWrite, sql: str, parameters: P
     shards = [table.placements.index(known.shard)]
     results = participant.execute(table, shards, sql, parameters, returning=shape.returning)
     return _exactly(context, combined(shape.tag, results))
-
-
-def _hold(context: Context, known: KnownWrite, row: PlainRow, parameters: Parameters) -> bool:
-    """Let a row wait for the end of the session's transaction; whether it does."""
-    text = known.shape.row_text
-    if text is None or known.row is None:
-        return False
-    operation = Operation(text.head + known.row, parameters, head=len(text.head))
-    return context.connections.transactions.held.take(known.shard, row, operation)
-
-
-def _plain(context: Context, known: KnownWrite, parameters: Parameters) -> PlainRow | None:
-    """The row of an INSERT, if DuckDB need not look at it before it is committed."""
-    from .plain_rows import PlainTargets, sources
-
-    text = known.shape.row_text
-    origins = None if text is None or isinstance(parameters, Mapping) else sources(text.pieces)
-    target = None if text is None else context.gateway.shared(PlainTargets).find(text.head)
-    if origins is None or target is None or len(origins) != len(target.columns):
-        return None
-    given, written = iter(parameters or ()), iter(known.literals)
-    values = [next(given) if is_parameter else literal_value(next(written)) for is_parameter in origins]
-    return target.row(known.shard, values)
 
 
 def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | None:

@@ -100,7 +100,7 @@ def _enter(context: Context, transaction: Transaction, tables: Sequence[Table]) 
     is_serializable = transaction.isolation is Isolation.SERIALIZABLE
     if cluster is None or (cluster.is_primary and context.at_primary.is_idle):
         transactions.snapshots.catch_up()
-        transactions.held.bring()
+        transactions.write_sets.spill()
         transactions.lock_catalog(reads=True)
         if is_serializable:
             transactions.lock_read((table, shard) for table in tables for shard in table.homes)

@@ -62,7 +62,7 @@ def working(transactions: SessionTransactions, *, has_several: bool = True) -> I
     keys.work, transaction.implicit = work, is_implicit and not has_several
     try:
         yield work
-        transactions.held.bring()
+        transactions.write_sets.spill()
         while work.actions:
             work.actions.popleft()()
         keys.check(work.checks)

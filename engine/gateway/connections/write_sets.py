@@ -1,0 +1,87 @@
+"""The write sets of a session's transaction: its point writes, until it commits or needs them in DuckDB.
+
+Any other statement first *spills* them into the transaction's writers. After that only runs of inserts are buffered.
+Leaves to others: which statements qualify (`running/dml/point`), and spilling (`running/dispatch.py`).
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ...storage import duck
+from ...transactions.memtable import FLUSH_BYTES
+from ...transactions.row_cache import RowCache
+from ...transactions.transaction import State
+from ...transactions.writer import ShardWriter
+
+if TYPE_CHECKING:
+    from .session_connections import SessionConnections
+    from .transactions import SessionTransactions
+
+_RUN = 3
+"""After so many inserted rows with no other statement between them, more are likely to follow."""
+
+
+class SessionWriteSets:
+    """Used by the thread of the session."""
+
+    def __init__(self, transactions: SessionTransactions, connections: SessionConnections) -> None:
+        self._transactions = transactions
+        self._connections = connections
+        self._inserts = 0
+        self._caches: dict[int, tuple[object, RowCache]] = {}
+
+    def continues_run(self, rows: int) -> bool:
+        """Count an insert after a spill; whether buffering it pays."""
+        self._inserts += rows
+        return self._inserts > _RUN
+
+    def cache_of(self, writer: ShardWriter) -> RowCache:
+        """The rows as a writer sees them, until the next spill or its next snapshot."""
+        known = self._caches.get(writer.number)
+        if known is None or known[0] != writer.base:
+            cache = RowCache(writer.number, partial(duck.rows, writer.connection))
+            known = self._caches[writer.number] = writer.base, cache
+        return known[1]
+
+    def spill(self, *, ends_run: bool = True) -> None:
+        """Give DuckDB the writes, since the next statement may read or change their rows. Raises errors.Error."""
+        self._caches.clear()
+        if ends_run:
+            self._inserts = 0
+        transaction = self._transactions.current
+        if transaction is None or not transaction.write_sets or transaction.state is not State.ACTIVE:
+            return
+        write_sets, transaction.write_sets = transaction.write_sets, {}
+        with self._transactions.atomic(sorted(write_sets), is_certain=True) as writers:
+            for number, writes in write_sets.items():
+                writes.run(writers[number].connection, number)
+                writers[number].record_rows(writes)
+
+    def spill_if_large(self, number: int) -> None:
+        """Bound the memory of a shard's write set. Raises errors.Error."""
+        writes = self._transactions.open().write_sets.get(number)
+        if writes is not None and writes.size_bytes >= FLUSH_BYTES:
+            self.spill(ends_run=False)
+
+    def forget(self) -> None:
+        """The transaction has ended, or gone back to a savepoint."""
+        self._inserts = 0
+        self._caches.clear()
+
+    def finish(self, *, rebuilds: bool = False) -> None:
+        """Turn the write sets into writers for the commit. rebuilds: as in `ShardWriter`. Raises errors.Error."""
+        transaction = self._transactions.open()
+        if not transaction.write_sets:
+            return
+        # Deferred checks read DuckDB's rows, and the commit of DDL writes there.
+        if transaction.writers or transaction.defines or self._transactions.keys.state().waiting:
+            self.spill()
+        for number, writes in transaction.write_sets.items():
+            store = self._transactions.shared.stores[number]
+            writer = ShardWriter(store, self._connections.gateway, transaction.log_id, rebuilds=rebuilds)
+            writer.rows = writes
+            writer.record_rows(writes)
+            transaction.writers[number] = writer
+        transaction.write_sets = {}

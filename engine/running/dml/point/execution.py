@@ -1,0 +1,314 @@
+"""Runs point statements on the transaction's write sets, the memtables and the row caches.
+
+Promises: a statement has the effect and the result that it would have in DuckDB. If it is left to DuckDB, it has
+changed nothing, and holds no lock that DuckDB's path would not take.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from ....catalog.model import Catalog
+from ....errors import ProgrammingError
+from ....gateway.connections.locked_rows import PinnedKey, lock_order
+from ....gateway.own_settings import FAST_PATH
+from ....planner.tier import Tier
+from ....results.opening import Always
+from ....results.result import Result
+from ....sql.fingerprint import lately, literal_value
+from ....sql.isolation import Isolation
+from ....sql.statement import Statement
+from ....storage.returning import Texts
+from ....storage.row_writes import Key
+from ....storage.settings import without_time
+from ....transactions.row_cache import INEXACT
+from ....transactions.transaction import State, Transaction
+from ....transactions.write_set import UNKNOWN, WriteSet
+from ....types import Parameters, Row
+from ...context import Context
+from ...reading.memory import limit_bytes
+from ..dealt import MOST_ROWS, Turns
+from ..drawn_values import keys_drawn
+from ..pinned import MOST_KEYS
+from ..returning import wants_exact
+from ..shapes import WriteShapes
+from ..write_target import WriteTarget
+from .compiler import PointPlan
+from .expressions import Arguments
+from .plans import PointPlans
+from .value_lists import as_single_rows
+from .values import UnsupportedError
+
+_CACHE_SHARE = 8
+_CACHE_BYTES_MAX = 1 << 30
+"""All row caches together take an eighth of `memory_limit`, and at most so much."""
+_MISSES_PER_SHARD = 2
+"""A list of rows that needs more lookups in DuckDB is faster there."""
+
+_Write = tuple[int, Key, Row | None, Iterable[int] | None]
+"""A shard, and the arguments of `WriteSet.put`."""
+
+
+def run_point(context: Context, sql: str, parameters: Parameters) -> Result | None:
+    """Run a statement; None if it is left to DuckDB. Raises errors.Error."""
+    if (found := lately(sql)) is None:
+        return None
+    catalog, plans, (shape, literals) = context.gateway.catalog, context.gateway.shared(PointPlans), found
+    if catalog.pending is not None or isinstance(parameters, Mapping):
+        return None
+    given = parameters or ()
+    if (listed := as_single_rows(shape, literals, given)) is not None:
+        shape, bindings = listed
+        plans.accept(shape)
+        plan = plans.find(shape, ())
+    else:
+        plan = plans.find(shape, literals)
+        if plan is None or len(given) != plan.parameter_count:
+            return None
+        if plan.fixed and any(literals[at] != text for at, text in plan.fixed.items()):
+            return None
+        bindings = [[*given, *map(literal_value, literals)]]
+    if plan is None or _obstacle(context, plan, sql):
+        return None
+    execution = _Execution(context, catalog, plan)
+    try:
+        return (
+            execution.select(bindings[0])
+            if plan.verb == "SELECT"
+            else execution.write(bindings, sql, parameters)
+        )
+    except UnsupportedError:
+        return None
+
+
+def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
+    """DuckDB has run this statement, so the next of its shape may take the fast path."""
+    if not context.has_own_macros and (found := lately(sql)) is not None:
+        context.gateway.shared(PointPlans).accept(found[0], draws_keys=draws_keys)
+
+
+def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
+    """Run a known INSERT with its serial keys written out, which may make it a point statement; None for any other."""
+    found, transactions = lately(statement.written), context.connections.transactions
+    if found is None or context.has_own_macros or not context.gateway.shared(PointPlans).draws_keys(found[0]):
+        return None
+    transactions.check_usable()
+    if transactions.current.read_only if transactions.current else transactions.default_read_only:
+        return None
+    with keys_drawn(context, statement) as keyed:
+        return None if keyed is statement else run(Statement(keyed.text))
+
+
+def path_of(context: Context, sql: str) -> str:
+    """For EXPLAIN: what runs a statement when it is repeated, and why. Raises errors.Error."""
+    found = lately(sql)
+    plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
+    if isinstance(plan, str):
+        return f"DuckDB ({plan})"
+    if obstacle := _obstacle(context, plan, sql):
+        return f"DuckDB ({obstacle})"
+    return "row cache" if plan.verb == "SELECT" else "write set"
+
+
+def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
+    """Why the session cannot use a plan now; empty if it can."""
+    if context.own_settings.get(FAST_PATH) == "off":
+        return f"{FAST_PATH} is off"
+    settings = context.connections.deviating(context.gateway.settings_version)
+    if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
+        return "the session has macros or settings that may change its meaning"
+    if plan.output and (context.kept or _needs_arrow(context, plan, sql)):
+        return "the session wants the result in a form that only DuckDB gives"
+    transactions = context.connections.transactions
+    if (transaction := transactions.current) is None:
+        return ""
+    if transaction.state is not State.ACTIVE or transaction.failure is not None or transactions.is_remote:
+        return "the transaction has failed"
+    if transaction.isolation is Isolation.REPEATABLE_READ or transactions.snapshots.is_held:
+        return "the transaction reads a snapshot"
+    if transaction.writers and (plan.assigned or plan.verb == "DELETE"):
+        return "the transaction has already written in DuckDB"
+    if transaction.isolation is Isolation.SERIALIZABLE and plan.verb == "SELECT":
+        return "a SERIALIZABLE query locks its shard"
+    return ""
+
+
+def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
+    if plan.verb != "SELECT":
+        return wants_exact(context.wants_returned, sql, plan.table.table) is not None
+    wants = context.wants_arrow
+    return isinstance(wants, Always | Texts) and bool(wants(plan.columns))
+
+
+class _Unread(list[Row]):
+    """At most one row, as a `RowSource`: a client that asks for Arrow then has DuckDB run the query."""
+
+    def fetchall(self) -> list[Row]:
+        return [self.pop()] if self else []
+
+    def fetchmany(self, size: int) -> list[Row]:
+        return self.fetchall() if size else []
+
+
+class _Execution:
+    """One statement. Its methods raise UnsupportedError to leave it to DuckDB, and errors.Error."""
+
+    __slots__ = ("_catalog", "_context", "_is_list", "_misses", "_plan", "_transactions")
+
+    def __init__(self, context: Context, catalog: Catalog, plan: PointPlan) -> None:
+        self._context = context
+        self._transactions = context.connections.transactions
+        self._catalog = catalog
+        self._plan = plan
+        self._misses = 0
+        self._is_list = False
+
+    def select(self, arguments: list[Any]) -> Result:
+        plan, transaction = self._plan, self._transactions.current
+        arguments.append(time.time() if transaction is None else transaction.started_at)
+        key = tuple([value(arguments, ()) for value in plan.rows[0]])
+        number, _ = plan.table.place(key)
+        if transaction is not None:
+            if number in transaction.writers:
+                raise UnsupportedError
+            self._transactions.lock_catalog(reads=True)
+        try:
+            row = self._lookup(transaction, number, key)
+        except ProgrammingError:
+            raise UnsupportedError from None
+        if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that keeps DDL away.
+            raise UnsupportedError
+        rows = [tuple([row[at] for at in plan.output])] if self._matches(arguments, row) and row else []
+        execution = self._context.execution
+        execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (number,), True
+        if not plan.has_plain_output:
+            return Result(plan.columns, "SELECT", source=_Unread(rows))
+        return Result(plan.columns, "SELECT", rows=rows, kept_rows=len(rows))
+
+    def write(self, bindings: Sequence[list[Any]], sql: str, parameters: Parameters) -> Result:
+        plan, transactions = self._plan, self._transactions
+        is_own = transactions.current is None
+        with transactions.changing(sql) as transaction:
+            try:
+                transaction.check_may_write(plan.verb)
+                transactions.lock_catalog()
+                writes, rows = self._writes(transaction, bindings, sql, parameters)
+            except UnsupportedError:
+                transaction.is_counted &= not is_own
+                raise
+            for number, key, row, changed in writes:
+                if number not in transaction.write_sets:
+                    transaction.write_sets[number] = WriteSet()
+                transaction.write_sets[number].put(plan.table.layout, key, row, changed)
+            if writes and not transaction.implicit:
+                transactions.write_sets.spill_if_large(writes[-1][0])
+        self._context.execution.was_known = True
+        tag = f"{'INSERT 0' if plan.verb == 'INSERT' else plan.verb} {len(rows)}"
+        returned = [tuple([row[at] for at in plan.output]) for row in rows] if plan.output else ()
+        return Result(plan.columns, tag, rows=returned, rowcount=len(rows))
+
+    def _writes(
+        self, transaction: Transaction, bindings: Sequence[list[Any]], sql: str, parameters: Parameters
+    ) -> tuple[list[_Write], list[Row]]:
+        """Lock and compute what the statement writes. Also gives the rows for RETURNING."""
+        plan, width, given = self._plan, len(self._plan.table.layout.key), []
+        if self._context.gateway.catalog.version != self._catalog.version:
+            raise UnsupportedError
+        for arguments in bindings:
+            arguments.append(transaction.started_at)
+            given += [tuple([value(arguments, ()) for value in row]) for row in plan.rows]
+        if transaction.writers and not self._transactions.write_sets.continues_run(len(given)):
+            raise UnsupportedError
+        self._is_list = len(given) > 1
+        if self._is_list and width and len({row[:width] for row in given}) < len(given):
+            raise UnsupportedError
+        for row in given if plan.verb == "INSERT" else ():
+            plan.table.check(row)
+        writes, rows = list[_Write](), list[Row]()
+        for (number, _), row in zip(self._lock(given, sql, parameters), given, strict=True):
+            key = row[:width]
+            old = self._lookup(transaction, number, key) if key else None
+            if (change := self._change(bindings[0], old, row)) is not None:
+                writes.append((number, key, *change))
+                rows.append(change[0] or old or row)
+        return writes, rows
+
+    def _change(
+        self, arguments: Arguments, old: Row | None, given: Row
+    ) -> tuple[Row | None, Iterable[int] | None] | None:
+        """The new row and the positions that were set, as `WriteSet.put` takes them; None if nothing changes."""
+        plan = self._plan
+        seen = (old or self._nulls()) + given
+        is_match = self._matches(arguments, seen)
+        values = {at: value(arguments, seen) for at, value in plan.assigned.items()}
+        if old is None:
+            return (given, None) if plan.verb == "INSERT" else None
+        if plan.verb == "INSERT" and not plan.resolves_conflicts:
+            raise UnsupportedError
+        if not is_match or not values:
+            return (None, None) if is_match and plan.verb == "DELETE" else None
+        new = tuple([values.get(at, value) for at, value in enumerate(old)])
+        plan.table.check(new)
+        return new, values
+
+    def _matches(self, arguments: Arguments, row: Row | None) -> bool:
+        """Evaluates every filter, also without a row, since DuckDB would raise the error of a constant."""
+        results = [condition(arguments, row or self._nulls()) for condition in self._plan.filters]
+        return all(results)
+
+    def _nulls(self) -> Row:
+        return (None,) * len(self._plan.table.columns)
+
+    def _lock(self, rows: Sequence[Row], sql: str, parameters: Parameters) -> list[PinnedKey]:
+        """Lock rows or primary keys; the place of each."""
+        context, table = self._context, self._plan.table
+        if table.shard_key:
+            places = [table.place(row) for row in rows]
+        elif len(rows) <= MOST_ROWS:
+            places = [context.gateway.shared(Turns).next(table.table, len(rows))] * len(rows)
+        else:
+            raise UnsupportedError
+        keys = tuple(sorted(set(places), key=lock_order) if self._is_list else places)
+        shards = context.execution.shards = tuple(dict(keys))
+        target = WriteTarget(table.table, shards, keys if len(keys) <= MOST_KEYS else None)
+        if self._plan.checks_keys:
+            shape, literals = context.gateway.shared(WriteShapes).shape_of(sql) or (None, ())
+            if (
+                shape is None
+                or shape.keys is None
+                or not shape.keys.admit(context, target, parameters, literals)
+            ):
+                raise UnsupportedError
+        else:
+            self._transactions.lock([target])
+        for number in shards:
+            if (memtable := self._transactions.shared.stores[number].memtable).is_full:
+                memtable.flush()
+        return places
+
+    def _lookup(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
+        """The row of a primary key as the transaction sees it."""
+        if None in key:
+            raise UnsupportedError
+        layout, stores = self._plan.table.layout, self._transactions.shared.stores
+        own = transaction and transaction.write_sets.get(number)
+        if own and (row := own.get(layout, key)) is not UNKNOWN:
+            return row
+        memtable, writer = stores[number].memtable, transaction and transaction.writers.get(number)
+        cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache
+        row = (cache if writer else memtable).get(layout, key)
+        if row is UNKNOWN:
+            self._misses += 1
+            if self._misses > _MISSES_PER_SHARD * len(self._context.execution.shards or (number,)):
+                raise UnsupportedError
+            most_bytes = _CACHE_SHARE * _CACHE_BYTES_MAX
+            memory_bytes = min(limit_bytes(self._context.connections) or most_bytes, most_bytes)
+            memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
+            row = cache.load(layout, key, expects_neighbors=self._is_list)
+        elif self._context.own_settings.get(FAST_PATH) == "verify":
+            cache.verify(layout, key)
+        if row is INEXACT:
+            raise UnsupportedError
+        return row

@@ -1,0 +1,171 @@
+"""The types whose values Python holds without loss, and the casts to them that it makes exactly as DuckDB does.
+
+Promises: a cast gives the very value that DuckDB's client would read back, or raises UnsupportedError.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Callable
+from datetime import MAXYEAR, MINYEAR, date, datetime
+from decimal import Context, Decimal
+from functools import cache, partial
+from typing import Any
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+from ....transactions.row_cache import LONGEST_BYTES, is_long_sql
+
+Cast = Callable[[Any], Any]
+"""For a value that is not None."""
+
+SIGNED = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT")
+UTC = ZoneInfo("UTC")
+"""As DuckDB's client gives it."""
+EXACT = Context(prec=80)
+"""For decimal arithmetic, whatever the program around has set."""
+
+_ALIASES = {"TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ", "INT": "INTEGER", "TEXT": "VARCHAR"}
+_DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)")
+_WHOLE = re.compile(r"-?[0-9]{1,18}")
+_NUMBER = re.compile(r"-?[0-9]{1,38}(?:\.[0-9]{1,38})?")
+_UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+_TIMESTAMP = re.compile(_DATE.pattern + r"[ T][0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]{1,6})?")
+_TIMESTAMPTZ = re.compile(_TIMESTAMP.pattern + r"[+-][01][0-9](?::[0-5][0-9])?")
+_DOUBLE_DIGITS = 15
+_DECIMAL_DIGITS = 38
+
+
+class UnsupportedError(Exception):
+    """DuckDB has to run the statement. The message says why, for EXPLAIN."""
+
+
+def type_name(kind: str) -> str:
+    """The name of a type without spaces, from DuckDB's or sqlglot's."""
+    return _ALIASES.get(kind, kind).replace(", ", ",")
+
+
+@cache
+def cast_to(kind: str) -> Cast | None:
+    """None for a type that only DuckDB can hold."""
+    if kind.removeprefix("U") in SIGNED:
+        count = 1 << (8 << SIGNED.index(kind.removeprefix("U")))
+        return partial(_integer, *((-count // 2, count // 2) if kind in SIGNED else (0, count)))
+    if (decimal := _DECIMAL.fullmatch(kind)) is not None:
+        width, scale = map(int, decimal.groups())
+        return partial(_decimal, 10 ** (width - scale), Decimal(f"1e-{scale}"))
+    return _CASTS.get(kind)
+
+
+def is_inexact_sql(name: str, kind: str) -> str:
+    """SQL for whether a stored value is one that no cast here gives; empty if its type has none."""
+    if kind == "DOUBLE":
+        return f"NOT system.main.isfinite({name})"
+    if kind in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
+        return f"{name} < '0002-01-01' OR {name} >= '9999-01-01'"
+    return is_long_sql(name, kind)
+
+
+def _checked(value: Any, is_certain: bool) -> Any:
+    if not is_certain:
+        raise UnsupportedError("a value needs DuckDB's cast")
+    return value
+
+
+def _parsed(value: Any, form: re.Pattern[str], parse: Callable[[str], Any]) -> Any:
+    """The value of a text in a form that DuckDB and Python read alike; anything else unchanged."""
+    try:
+        return parse(value) if type(value) is str and form.fullmatch(value) else value
+    except ValueError:  # Such as the 30th of February.
+        return value
+
+
+def _integer(low: int, high: int, value: Any) -> Any:
+    if type(value) is int and low <= value < high:
+        return value
+    value = _parsed(value, _WHOLE, int)
+    return _checked(value, type(value) is int and low <= value < high)
+
+
+def _digits(value: Any) -> float:
+    """The width of the DECIMAL that holds a value; infinite if it is no such number."""
+    if type(value) is not Decimal or not value.is_finite():
+        return math.inf
+    _, digits, exponent = value.as_tuple()
+    return math.inf if int(exponent) > 0 else max(len(digits), 1 - int(exponent))
+
+
+def _decimal(limit: int, unit: Decimal, value: Any) -> Any:
+    value = Decimal(value) if type(value) is int else _parsed(value, _NUMBER, Decimal)
+    _checked(value, _digits(value) <= _DECIMAL_DIGITS and -limit < value < limit)
+    scaled = EXACT.plus(EXACT.quantize(value, unit))  # `plus` takes the sign from a zero.
+    return _checked(scaled, scaled == value)
+
+
+def _double(value: Any) -> Any:
+    value = Decimal(value) if type(value) is int else _parsed(value, _NUMBER, float)
+    if _digits(value) <= _DOUBLE_DIGITS:
+        return float(value) + 0.0
+    # Compression may lose the sign of a zero.
+    return _checked(value, type(value) is float and math.isfinite(value) and (value or str(value)) != "-0.0")
+
+
+def _text(value: Any) -> Any:
+    try:
+        return _checked(
+            value, type(value) is str and len(value.encode()) <= LONGEST_BYTES and "\0" not in value
+        )
+    except UnicodeEncodeError:  # Half of a surrogate pair.
+        return _checked(value, False)
+
+
+def _json(value: Any) -> Any:
+    try:
+        json.loads(_text(value), parse_constant=_double, parse_float=_double, parse_int=_double)
+    except (ValueError, RecursionError):
+        return _checked(value, False)
+    return _checked(value, "\\ud" not in value.lower())  # Python reads unpaired surrogates.
+
+
+def _boolean(value: Any) -> Any:
+    if type(value) is str:
+        value = {"t": True, "true": True, "f": False, "false": False}.get(value)
+    return _checked(value, type(value) is bool)
+
+
+def _uuid(value: Any) -> Any:
+    value = _parsed(value, _UUID, UUID)
+    return _checked(value, type(value) is UUID)
+
+
+def _date(value: Any) -> Any:
+    value = _parsed(value, _DATE, date.fromisoformat)
+    return _checked(value, type(value) is date and MINYEAR < value.year < MAXYEAR)
+
+
+def _timestamp(value: Any) -> Any:
+    value = _parsed(value, _TIMESTAMP, datetime.fromisoformat)
+    is_naive = type(value) is datetime and value.tzinfo is None and not value.fold
+    return _checked(value, is_naive and MINYEAR < value.year < MAXYEAR)
+
+
+def _timestamptz(value: Any) -> Any:
+    value = _parsed(value, _TIMESTAMPTZ, datetime.fromisoformat)
+    is_aware = type(value) is datetime and value.utcoffset() is not None
+    return _checked(value, is_aware and MINYEAR + 1 < value.year < MAXYEAR - 1).astimezone(UTC)
+
+
+_CASTS: dict[str, Cast] = {
+    "BOOLEAN": _boolean,
+    "BLOB": lambda value: _checked(value, type(value) is bytes and len(value) <= LONGEST_BYTES),
+    "DOUBLE": _double,
+    "VARCHAR": _text,
+    "JSON": _json,
+    "UUID": _uuid,
+    "DATE": _date,
+    "TIMESTAMP": _timestamp,
+    "TIMESTAMPTZ": _timestamptz,
+}

@@ -1,0 +1,178 @@
+"""Inserts, updates and deletes of single rows by primary key: their net effect, and their form in the WAL.
+
+In the WAL they are ordinary SQL, which every release can replay one statement at a time:
+
+    UPDATE "main"."t" /*row 1*/ SET "v" = ?::INTEGER WHERE "k" = ?::BIGINT
+
+The comment gives the number of key columns. It promises that an inserted key is new, that any other exists, and that no
+constraint relates two rows, so that `add_logged` can merge many such statements into a few.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
+from functools import lru_cache
+from itertools import groupby
+from typing import Any
+
+from ..lazy import regex
+
+Field = tuple[str, str]
+"""The quoted name and the type of a column."""
+Key = tuple[Any, ...]
+Values = Mapping[Field, Any]
+
+_QUOTED = r'"(?:[^"]|"")*+"'
+_HEAD = regex(rf"(INSERT INTO|UPDATE|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*row (\d+)\*/")
+_NAME_OR_TYPE = regex(rf"({_QUOTED})|\?::(\w+(?:\(\d+,\d+\))?)")
+
+
+class RowWrites:
+    """The net effect of writes to one table. key: its primary key; empty if it has none, and is only appended to."""
+
+    __slots__ = ("_deleted", "_inserted", "_updated", "key")
+
+    def __init__(self, key: tuple[Field, ...]) -> None:
+        self.key = key
+        self._deleted: list[Key] = []
+        self._inserted: dict[Hashable, Values] = {}
+        self._updated: dict[Key, Values] = {}
+
+    def insert(self, key: Hashable, values: Values) -> None:
+        """values: begin with those of the key."""
+        self._inserted[key or object()] = values
+
+    def update(self, key: Key, values: Values) -> None:
+        """values: only those that change. Python could not hold all others without loss."""
+        if key in self._inserted:
+            self._inserted[key] = {**self._inserted[key], **values}
+        else:
+            self._updated[key] = {**self._updated.get(key, {}), **values}
+
+    def delete(self, key: Key) -> None:
+        self._updated.pop(key, None)
+        if self._inserted.pop(key, None) is None:
+            self._deleted.append(key)
+
+    def extend(self, later: RowWrites) -> None:
+        """Add the writes that follow these."""
+        for key in later._deleted:
+            self.delete(key)
+        self._inserted.update(later._inserted)
+        for key, values in later._updated.items():
+            self.update(key, values)
+
+    def logged(self, table: str) -> Iterator[tuple[str, list[Any], int]]:
+        """The statements for the WAL, each with its parameters and `Operation.head`. table: with its schema."""
+        table = f"{table} /*row {len(self.key)}*/"
+        for key in self._deleted:
+            yield _by_key(table, self.key, ()), _bindable(key), 0
+        for key, values in self._updated.items():
+            yield _by_key(table, self.key, tuple(values)), _bindable([*values.values(), *key]), 0
+        for fields, rows in self._inserts():
+            head, row = _insert(table, fields)
+            yield (
+                head + ", ".join([row] * len(rows)),
+                _bindable(one for row in rows for one in row),
+                len(head),
+            )
+
+    def batches(self, table: str) -> Iterator[tuple[str, list[Any]]]:
+        """As few statements as possible that have the same effect, with their parameters."""
+        changes: dict[tuple[Field, ...], list[Sequence[Any]]] = (
+            {(): [*self._deleted]} if self._deleted else {}
+        )
+        for key, values in self._updated.items():
+            changes.setdefault(tuple(values), []).append((*values.values(), *key))
+        for fields, rows in changes.items():
+            if len(rows) == 1:  # DuckDB finds it by the index, and plans no join.
+                yield _by_key(table, self.key, fields), _bindable(rows[0])
+            else:
+                yield _by_keys(table, self.key, fields), _columns(rows)
+        for fields, rows in self._inserts():
+            yield f"INSERT INTO {table} ({_names(fields)}) {_unnested(fields)}", _columns(rows)
+
+    def _inserts(self) -> Iterator[tuple[tuple[Field, ...], list[Sequence[Any]]]]:
+        for fields, rows in groupby(self._inserted.values(), key=tuple):
+            yield fields, [tuple(row.values()) for row in rows]
+
+
+def is_logged(sql: str) -> bool:
+    """Whether a statement of the WAL came from `RowWrites.logged`."""
+    return _HEAD.match(sql) is not None
+
+
+def unmarked(sql: str) -> str:
+    """Any other statement as the WAL may have it, with the same length: a user could imitate the comment."""
+    head = _HEAD.match(sql)
+    return sql if head is None else sql[: head.end(2)].ljust(head.end()) + sql[head.end() :]
+
+
+def add_logged(tables: dict[str, RowWrites], sql: str, parameters: Sequence[Any]) -> None:
+    """Add a statement that `is_logged` to the writes of its table."""
+    verb, table, key, fields = _parsed(sql)
+    writes, width = tables.get(table) or tables.setdefault(table, RowWrites(key)), len(fields)
+    if verb == "DELETE FROM":
+        writes.delete(tuple(parameters))
+    elif verb == "UPDATE":
+        writes.update(tuple(parameters[width:]), dict(zip(fields, parameters[:width], strict=True)))
+    else:
+        for start in range(0, len(parameters), width):
+            row = parameters[start : start + width]
+            writes.insert(tuple(row[: len(key)]), dict(zip(fields, row, strict=True)))
+
+
+@lru_cache(256)
+def _parsed(sql: str) -> tuple[str, str, tuple[Field, ...], tuple[Field, ...]]:
+    """The verb, the table, its key, and the columns that are written."""
+    _, verb, table, count, rest = _HEAD.split(sql, maxsplit=1)
+    names, types = zip(*_NAME_OR_TYPE.findall(rest), strict=True)
+    fields = tuple(zip(filter(None, names), filter(None, types), strict=False))
+    if verb == "INSERT INTO":
+        return verb, table, fields[: int(count)], fields
+    return verb, table, fields[-int(count) :], fields[: -int(count)]
+
+
+@lru_cache(1024)
+def _insert(table: str, fields: tuple[Field, ...]) -> tuple[str, str]:
+    """An INSERT up to its rows, and one row."""
+    return (
+        f"INSERT INTO {table} ({_names(fields)}) VALUES ",
+        f"({', '.join(f'?::{kind}' for _, kind in fields)})",
+    )
+
+
+@lru_cache(1024)
+def _by_key(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> str:
+    """An UPDATE of these columns in one row; without columns, a DELETE."""
+    assigned, matched = ([f"{name} = ?::{kind}" for name, kind in some] for some in (fields, key))
+    change = f"UPDATE {table} SET {', '.join(assigned)}" if fields else f"DELETE FROM {table}"
+    return f"{change} WHERE {' AND '.join(matched)}"
+
+
+def _by_keys(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> str:
+    """As `_by_key`, with a list for each parameter."""
+    assigned = ", ".join(f"{name} = source.{name}" for name, _ in fields)
+    matched = " AND ".join(f"target.{name} = source.{name}" for name, _ in key)
+    change = (
+        f"UPDATE {table} AS target SET {assigned} FROM" if fields else f"DELETE FROM {table} AS target USING"
+    )
+    return f"{change} ({_unnested(fields + key)}) AS source WHERE {matched}"
+
+
+def _names(fields: Sequence[Field]) -> str:
+    return ", ".join(name for name, _ in fields)
+
+
+def _unnested(fields: Sequence[Field]) -> str:
+    return "SELECT " + ", ".join(f"unnest(?::{kind}[]) AS {name}" for name, kind in fields)
+
+
+def _columns(rows: Sequence[Sequence[Any]]) -> list[Any]:
+    return [_bindable(column) for column in zip(*rows, strict=True)]
+
+
+def _bindable(values: Iterable[Any]) -> list[Any]:
+    """With decimals as texts: DuckDB may bind a list of them as doubles."""
+    return [f"{one:f}" if type(one) is Decimal else one for one in values]
