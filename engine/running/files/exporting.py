@@ -14,7 +14,7 @@ import shutil
 import tempfile
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from ...errors import NotSupportedError, ProgrammingError
@@ -31,6 +31,7 @@ from ...gateway.outline import (
     written_outline,
 )
 from ...results.result import Result
+from ...shards.names import user_table
 from ...sql.classify import StatementKind
 from ...sql.declared_types import declared_types, redeclared
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
@@ -78,9 +79,9 @@ def transfer(context: Context, statement: Statement, parameters: Parameters) -> 
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
     lexemes = significant(sql)
     transaction = context.connections.transactions.explicit
-    if transaction is not None and lexemes[0].upper == "EXPORT" and not context.gateway.catalog.grouped:
+    if transaction is not None and lexemes[0].upper == "EXPORT":
         return _export_own(context, transaction, statement, lexemes)
-    if transaction is not None and (lexemes[0].upper != "IMPORT" or context.gateway.groups is not None):
+    if transaction is not None and lexemes[0].upper != "IMPORT":
         raise NotSupportedError(
             f"{lexemes[0].upper} cannot run inside a transaction block",
             sqlstate="25001",
@@ -120,9 +121,12 @@ def _export_own(
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first.",
         )
-    has_own = transaction.has_written or transaction.defines
-    with changing_definitions(context, statement) if has_own else nullcontext():
-        return _export(context, statement.text, lexemes)
+    if names := ", ".join(user_table(one.table) for one in context.gateway.catalog.grouped.values()):
+        context.run(f"LOCK TABLE {names} IN SHARE MODE").close()  # Each is read by a statement of its own.
+    if transaction.has_written or transaction.defines:
+        with changing_definitions(context, statement):
+            pass  # Now other connections see its rows.
+    return _export(context, statement.text, lexemes)
 
 
 def _export(context: Context, sql: str, lexemes: list[Lexeme]) -> Result:

@@ -2,7 +2,7 @@
 
 What a DuckDB exported is imported too; its tables are sharded as if CREATE TABLE said nothing about it.
 Promises: an import that fails takes away what it has made, and says which statement of which file it was. Tables that
-were over groups are so again, if there are any. Others go there only from a database without groups or foreign keys.
+were over groups are so again, if there are any. Others go there only from a database without groups.
 Leaves to others: writing exports (`exporting.py`).
 """
 
@@ -28,7 +28,6 @@ from ...sql.insert import CopyParts
 from ...sql.lexer import Kind, Lexeme, significant
 from ...sql.names import folded, object_name
 from ...sql.search_path import MAIN, SearchPath
-from ...sql.sequences import draws
 from ...sql.split import StatementText, split_script
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
@@ -88,7 +87,8 @@ def import_database(context: Context, sql: str, lexemes: list[Lexeme]) -> Result
     keys_later = {_place(name_of_target(key) or ("",)) for key in keys}
     bare = _TRIGGER.sub("", _KEY.sub("", schema))
     with all_or_nothing(context) as made:
-        run_schema(context, bare, made, keys_later, may_spread=_may_spread(schema))
+        had_groups = any(_GROUPS.search(clause) for clause in _CLAUSE.findall(schema))
+        run_schema(context, bare, made, keys_later, may_spread=not had_groups)
         # Rows for tables that were there before do not go with what is taken away: they are a transaction.
         tables = {_place(name) for kind, name in made if kind == "TABLE"}
         for statement, parts in loads:
@@ -117,15 +117,6 @@ def _make_trigger(context: Context, text: str) -> None:
         context.notices.append(
             Notice(f"skipped a trigger: {error.message}", sqlstate="01000", hint=sql, severity="WARNING")
         )
-
-
-def _may_spread(schema: str) -> bool:
-    """Whether a `schema.sql` leaves it to this database where tables go: groups have no foreign keys or triggers."""
-    if _KEY.search(schema) or _TRIGGER.search(schema):
-        return False
-    if any(_GROUPS.search(clause) for clause in _CLAUSE.findall(schema)):
-        return False
-    return not any(lexeme.upper == "REFERENCES" for lexeme in significant(schema))
 
 
 def key_comment(sql: str) -> str:
@@ -204,14 +195,13 @@ def _define(
 ) -> None:
     """Run a statement of a `schema.sql`, and note what it has made."""
     text = _TYPE.sub(rf"{POSTGRESQL}.\1", statement.text)
-    stays = not may_spread or draws(text)  # Groups do not have the sequences.
-    text = _CLAUSE.sub(lambda found: _clause(context, found[1], stays=stays), text)
+    text = _CLAUSE.sub(lambda found: _clause(context, found[1], stays=not may_spread), text)
     said = Statement(text)
     name = object_name(text, said.object_kind) if said.kind in _MAKING else ()
     if said.kind is StatementKind.CREATE_TABLE and _place(name) in keys_later:
         text = without_foreign_keys(text)
     is_there = said.if_exists and (
-        said.kind is not StatementKind.CREATE_TABLE or context.gateway.find_table(name) is not None
+        said.kind is not StatementKind.CREATE_TABLE or context.gateway.find_listed(name) is not None
     )
     with _named(statement, SCHEMA):
         _run(context, text)

@@ -24,9 +24,12 @@ from ..context import Context
 def one_moment(context: Context, connection: duck.Connection, tables: Iterable[Outlined]) -> Iterator[None]:
     """While the block lasts, `rows_of` shows all tables as they are now. Raises errors.Error.
 
-    connection: has begun a snapshot, and done nothing in it yet. The caller keeps the definitions as they are.
+    connection: has begun a snapshot, and done nothing in it yet. The caller keeps the definitions as they are and, in a
+    transaction block, has locked the distributed tables.
     """
-    if not any(context.gateway.find_grouped(table.name) for table in tables):
+    if context.connections.transactions.explicit is not None or not any(
+        context.gateway.find_grouped(table.name) for table in tables
+    ):
         yield
         return
     transactions = context.connections.transactions

@@ -143,12 +143,12 @@ def test_a_table_goes_where_the_one_is_that_it_is_colocated_with(home: Database,
     ("other", "over_groups"),
     [
         ("(id BIGINT PRIMARY KEY, m mood, ms mood[])", {"plain", "other"}),
-        ("(id BIGINT PRIMARY KEY DEFAULT nextval('ids'))", {"plain"}),
-        ("(id BIGINT PRIMARY KEY REFERENCES plain (id))", set()),
+        ("(id BIGINT PRIMARY KEY DEFAULT nextval('ids'))", {"plain", "other"}),
+        ("(id BIGINT PRIMARY KEY REFERENCES plain (id))", {"plain", "other"}),
         ("(id BIGINT PRIMARY KEY) ON GROUPS (g2)", {"other"}),
     ],
 )
-def test_an_import_spreads_the_tables_of_a_database_without_groups_that_can_be(
+def test_an_import_spreads_the_tables_of_a_database_without_groups(
     three: Session, tmp_path: Path, other: str, over_groups: set[str]
 ) -> None:
     three.execute("CREATE SEQUENCE ids")
