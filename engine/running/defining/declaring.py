@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
@@ -9,6 +10,8 @@ from ...gateway.gateway import Gateway
 from ...sql.names import folded, name_at
 from ...sql.reader import Reader
 from ...types import Column
+
+_ORIGIN = re.compile(r"/\* duckraft rows of ((?:[0-9a-f]{2})+) \*/")
 
 
 def with_declared(
@@ -34,9 +37,15 @@ def with_declared(
     return tuple(told)
 
 
+def origin_comment(query: str) -> str:
+    """A comment by which `copied_columns` knows a query that has been replaced with its rows."""
+    return f"/* duckraft rows of {query.encode().hex()} */"
+
+
 def copied_columns(gateway: Gateway, query: str | None) -> tuple[Column, ...]:
     """The columns of a table that a CREATE TABLE AS takes as they are, under their new names."""
-    reader = Reader(query or "")
+    origin = _ORIGIN.search(query or "")
+    reader = Reader(bytes.fromhex(origin[1]).decode(errors="replace") if origin else query or "")
     start = reader.find(0, "FROM", "TABLE") if reader.word(0) in ("SELECT", "FROM", "TABLE") else None
     found = None if start is None else name_at(reader.lexemes, start + 1)
     table = None if found is None else gateway.find_listed(found[0])

@@ -21,6 +21,7 @@ from ...sql.parameters import parameters_in
 from ...sql.statement import Statement
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier
+from ..defining.declaring import copied_columns, origin_comment
 from ..permitting.uses import Name, uses_of_query
 from .carried_collations import collations_of, with_collations
 
@@ -64,11 +65,14 @@ def take_apart(context: Context, statement: Statement, parameters: Parameters) -
 
 
 def collated_rest(context: Context, statement: Statement, fed: Fed) -> str:
-    """The rest of a statement, in which a new table gets the collations of its query. Raises errors.Error."""
+    """The rest of a statement, where a new table gets its collations and declared types. Raises errors.Error."""
     if statement.kind is not StatementKind.CREATE_TABLE:
         return fed.rest
     collations = collations_of(context, fed.query, fed.query_parameters)
-    return fed.rest.replace(ALL_ROWS, with_collations(ALL_ROWS, collations))
+    rows = with_collations(ALL_ROWS, collations)
+    if any(column.declared for column in copied_columns(context.gateway, fed.query)):
+        rows = f"SELECT {origin_comment(fed.query)} * FROM ({rows})"
+    return fed.rest.replace(ALL_ROWS, rows)
 
 
 def reads_only_here(context: Context, query: str) -> bool:

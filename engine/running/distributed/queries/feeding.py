@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
 
-from ....errors import NotSupportedError
+from ....errors import InternalError
 from ....gateway.connections.transport import arrived, leaving
 from ....gateway.connections.unions import has_union
 from ....results.opening import exactly
@@ -36,10 +36,7 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
     is_copy = statement.kind is StatementKind.COPY_TO
     fed = _copy(statement, parameters) if is_copy else take_apart(context, statement, parameters)
     if fed is None:
-        raise NotSupportedError(
-            f"this form of {statement.kind.value.upper()} cannot read distributed tables",
-            hint="Rewrite it with a SELECT that returns the rows.",
-        )
+        raise InternalError(f"{statement.kind.value.upper()} reads distributed tables but has no query")
     columns, result = carried_answer(
         context, fed.query, fed.query_parameters, partial(context.run_for, exactly)
     )
