@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from ..gateway.binder import GatewayBinder
 from ..gateway.collations import Collations
@@ -40,6 +40,16 @@ if TYPE_CHECKING:
     from .forwarding.at_primary import AtPrimary
     from .forwarding.read_consistency import ReadConsistency
     from .prepared import Prepared
+
+
+class GroupDdl(Protocol):
+    """The replication groups' part in one DDL statement. Both methods raise errors.Error."""
+
+    def locked(self) -> AbstractContextManager[None]:
+        """Lock the catalog, here and in the groups, while the statement runs."""
+
+    def alter(self, table: Table, sql: str) -> None:
+        """Run DDL in all groups of a table or in none, and update its definition in the catalog."""
 
 
 class Context:
@@ -86,6 +96,8 @@ class Context:
         )
         self.at_primary = at_primary
         self.group_sessions: GroupSessions | None = None
+        self.group_ddl: GroupDdl | None = None
+        """Set by the coordinator while DDL that affects distributed tables runs."""
         self.held_commits: Hold | None = None
         self.reads = reads
         self.limits = TransactionLimits(self.connections.transactions, self._give_up)

@@ -91,14 +91,27 @@ def prepared(context: Context, statement: Statement, parameters: Parameters) -> 
     return family.prepare(context, sql) if verb == "PREPARE" else family.deallocate(context, sql)
 
 
+def is_full_checkpoint(sql: str) -> bool:
+    """Whether a statement is a checkpoint of this database, rather than of an attached one."""
+    lexemes = significant(sql) if "checkpoint" in sql.lower() else []
+    match [(lexeme.string or lexeme.identifier).lower() for lexeme in lexemes]:
+        case (
+            ["checkpoint", *name]
+            | ["force", "checkpoint", *name]
+            | ["call", "checkpoint" | "force_checkpoint", "(", *name, ")"]
+        ):
+            return name in ([], [HOME])
+    return False
+
+
 def checkpoint(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """CHECKPOINT brings what is committed into the shards' files; VACUUM and ANALYZE of a table go to its shards."""
     lexemes = significant(statement.text)
     verb = lexemes[0].upper
+    if is_full_checkpoint(statement.text):
+        context.gateway.transactions.checkpoint()
+        return Result((), "CHECKPOINT")
     if "CHECKPOINT" in (lexeme.upper for lexeme in lexemes[:2]):
-        if lexemes[-1].upper == "CHECKPOINT" or lexemes[-1].identifier.lower() == HOME:
-            context.gateway.transactions.checkpoint()
-            return Result((), "CHECKPOINT")
         return gateway_statement(context, statement, parameters)
     at = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper not in _VERBS), len(lexemes))
     found = name_at(lexemes, at)
@@ -117,7 +130,7 @@ def called(context: Context, sql: str) -> Result | None:
     name = lexemes[1].identifier.lower() if len(lexemes) > 3 else ""
     if name in ("enable_profiling", "disable_profiling"):
         return profiling.call(context, sql, lexemes)
-    if name in ("checkpoint", "force_checkpoint") and (len(lexemes) == 4 or lexemes[3].string == HOME):
+    if name and is_full_checkpoint(sql):
         context.gateway.transactions.checkpoint()
         return Result((), "CALL")
     return None

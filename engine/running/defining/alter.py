@@ -9,6 +9,7 @@ ALTER SEQUENCE (`sequences.py`).
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import replace
 
 from ...catalog.definition import check_keys, with_key_column, with_renamed_key
@@ -33,18 +34,22 @@ from ...sql.declared_types import as_duckdb
 from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
 from ...sql.sequences import draws, on_shards
+from ...sql.target import find_target, name_of_target, start_of_target
 from ...storage import duck
 from ...types import INTEGER_TYPES, Column, quote_identifier
+from ..context import Context
 from .added_unique import added_unique
-from .altered_keys import alter_constraint, altered_keys
+from .altered_keys import AlteredKeys, alter_constraint, altered_keys
 from .constraint_names import names_after
 from .declaring import with_declared
 from .filled import filled_column
+from .foreign_keys import keys_to
 from .indexed import change_indexed
 from .indexes import drop_index
 from .kept_keys import with_column_renamed, with_table_renamed
 from .keying import add_primary_key
 from .objects import run_and_publish
+from .over_groups import alter_in_groups
 from .rebuilt import rebuilt
 from .replicating import set_mode
 from .sequences import alter_sequence, with_owner_renamed
@@ -55,50 +60,104 @@ _NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCH
 _TEXT = re.compile(r"(?:VARCHAR|CHARACTER VARYING|TEXT|STRING)(?: \( \d+ \))?")
 
 
-def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
+def alter(context: Context, sql: str) -> Result:
     """Run an ALTER. The caller holds the write lock. Raises errors.Error."""
-    sql, declared = as_duckdb(sql)
-    lexemes = significant(sql)
+    gateway, connections = context.gateway, context.connections
+    lexemes, name = significant(sql), name_of_target(sql) or ("",)
     kind = lexemes[1].upper if len(lexemes) > 1 else ""
+    text, declared = as_duckdb(sql)
     if kind == "SEQUENCE":
-        return alter_sequence(gateway, connections, sql)
-    start = 4 if [lexeme.upper for lexeme in lexemes[2:4]] == ["IF", "EXISTS"] else 2
-    found = name_at(lexemes, start)
-    table = gateway.find_table(found[0]) if found is not None else None
-    if found is None or table is None:
-        return _alter_other(gateway, connections, sql, found[0] if found is not None else ("",))
+        return alter_sequence(gateway, connections, text)
+    table = gateway.find_listed(name)
+    if table is None:
+        return _alter_other(gateway, connections, text, name)
     if kind != "TABLE":
         raise ProgrammingError(
             "Can only modify table with ALTER TABLE statement",
             sqlstate="42809",
             position=lexemes[1].start + 1,
         )
-    span = (lexemes[start].start, lexemes[found[1] - 1].end)
-    rest = lexemes[found[1] :]
-    if add_primary_key(gateway, connections, table, sql, rest):
+    rest = action_of(text)
+    if add_primary_key(gateway, connections, table, text, rest) or alter_constraint(
+        context, table, text, rest
+    ):
         return Result((), "ALTER TABLE")
-    if alter_constraint(gateway, connections, table, sql, rest):
-        return Result((), "ALTER TABLE")
-    table = gateway.catalog.tables[table.key]
-    sql, keys = altered_keys(table, sql, rest)
-    rest = significant(sql)[found[1] :]
-    keys.before(gateway.catalog, table)
+    table = gateway.catalog.table_of(table.key)
+    text, keys = _checked(context, table, sql if table.is_distributed else text)
+    if table.is_distributed:
+        _alter_groups(context, table, text, keys)
+    else:
+        _alter_shards(context, table, text, keys, declared)
+    for index in keys.partial_indexes(table):
+        drop_index(
+            context, f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{quote_identifier(index)}"
+        )
+    return Result((), "ALTER TABLE")
+
+
+def check_alter(context: Context, sql: str) -> None:
+    """Raise those errors of an ALTER TABLE that the catalog shows. The caller holds the write lock."""
+    if (table := context.gateway.find_listed(name_of_target(sql) or ("",))) is not None:
+        _checked(context, table, sql)
+
+
+def action_of(sql: str) -> list[Lexeme]:
+    """What follows the table's name in an ALTER TABLE; nothing for other statements."""
+    lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
+    is_alter = [lexeme.upper for lexeme in lexemes[:2]] == ["ALTER", "TABLE"]
+    found = name_at(lexemes, start_of_target(lexemes)) if is_alter else None
+    return [] if found is None else lexemes[found[1] :]
+
+
+def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
+    """As `altered_keys`. Refuses what each shard would accept, but the table as a whole cannot."""
+    sql, keys = altered_keys(table, sql, action_of(sql))
+    keys.before(context.gateway.catalog, table)
+    rest = action_of(as_duckdb(sql)[0])
+    for key in table.shard_key:
+        is_retyped = key.lower() == keys.retyped and not keeps_type(table, rest)
+        if key.lower() == keys.dropped or (is_retyped and not _only_widens(table, key.lower(), rest)):
+            raise _cannot_change_key(table, key)
+    if (name := renamed_table(rest)) is not None and name.lower() != table.name.lower():
+        check_name(context.gateway, table.schema, name, or_replace=False)
+    _check_draws(context.connections, sql, rest)
+    return sql, keys
+
+
+def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -> None:
+    """If keys change too, the coordinator has made these steps one transaction."""
+    gateway = context.gateway
+    if keys.dropped and (table.kept_keys or keys_to(gateway.catalog, table)):
+        gateway.views.publish(keys.before(gateway.catalog, table))
+    alter_in_groups(context, table, sql)
+    if (altered := gateway.catalog.listed_table(*table.key)) is not None:
+        keyed = keys.after(gateway, context.connections, altered, None)
+        if keyed != altered:
+            gateway.views.publish(gateway.catalog.with_table(keyed))
+
+
+def _alter_shards(
+    context: Context, table: Table, sql: str, keys: AlteredKeys, declared: Mapping[str, str]
+) -> None:
+    gateway, connections, rest = context.gateway, context.connections, action_of(sql)
     words = [lexeme.upper for lexeme in rest]
     if words[:2] == ["SET", "REPLICATION"]:
-        return set_mode(gateway, table, parse_replication(sql, found[1] + 2), rest[1].start + 1)
+        set_mode(
+            gateway, table, parse_replication(sql, significant(sql).index(rest[1]) + 1), rest[1].start + 1
+        )
+        return
     if keeps_type(table, rest) and not Collations(lambda: connections.reader(None)).has(table):
         columns = with_declared(table.columns, table.columns, declared)
         if columns != table.columns:
             gateway.catalogs.publish(gateway.catalog.with_table(replace(table, columns=columns)))
-        return Result((), "ALTER TABLE")
-    check_alteration(connections, table, sql, rest)
+        return
     statements = {
-        home: [_on_shard(gateway, sql, span, table, number)] for number, home in enumerate(table.placements)
+        home: [_on_shard(gateway, sql, table, number)] for number, home in enumerate(table.placements)
     }
-    if words[:2] == ["RENAME", "TO"] and len(rest) > 2:
-        _rename_table(gateway, connections, table, rest[2].identifier, statements)
-        return Result((), "ALTER TABLE")
-    renamed = _renamed_column(rest)
+    if (name := renamed_table(rest)) is not None:
+        _rename_table(gateway, connections, table, name, statements)
+        return
+    renamed = renamed_column(rest)
 
     def catalog_after(writers: Writers) -> Catalog:
         connection = writers[table.placements[0]].connection
@@ -125,18 +184,11 @@ def alter(gateway: Gateway, connections: SessionConnections, sql: str) -> Result
         rebuild=lambda: rebuilt(gateway, table, sql, rest),
     )
     gateway.views.show_since(before)
-    for name in keys.partial_indexes(table):
-        drop_index(
-            gateway,
-            connections,
-            f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{quote_identifier(name)}",
-        )
-    return Result((), "ALTER TABLE")
 
 
-def _on_shard(gateway: Gateway, sql: str, span: tuple[int, int], table: Table, number: int) -> Composed:
-    """The user's text with the name of the table, which is at `span`, as that of one of its shards."""
-    start, end = span
+def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> Composed:
+    """The user's text with the name of the table as that of one of its shards."""
+    _, start, end = find_target(sql) or ((), 0, 0)
     behind = sql[end:]
     there = full_type_names(gateway, on_shards(behind))
     # Where the text is another one on a shard, no position in it would be the user's.
@@ -152,8 +204,6 @@ def _rename_table(
     statements: dict[int, list[Composed]],
 ) -> None:
     renamed = replace(table, name=name)
-    if renamed.key != table.key:
-        check_name(gateway, table.schema, name, or_replace=False)
     if keys_of(gateway.instance, table, ["FOREIGN KEY"]):
         raise NotSupportedError(
             f'cannot rename table "{table.name}" because DuckDB would not update its foreign key',
@@ -170,12 +220,17 @@ def _rename_table(
     gateway.views.show_since(before)
 
 
-def _renamed_column(rest: list[Lexeme]) -> tuple[str, str] | None:
+def renamed_column(rest: list[Lexeme]) -> tuple[str, str] | None:
     """(old, new) of `RENAME [COLUMN] old TO new`, for a column of the table itself, not a field inside one."""
     parts = [lexeme for lexeme in rest[1:] if lexeme.upper != "COLUMN" or len(rest) < 5]
-    if rest[0].upper == "RENAME" and len(parts) == 3 and parts[1].upper == "TO":
+    if len(parts) == 3 and rest[0].upper == "RENAME" and parts[1].upper == "TO":
         return parts[0].identifier, parts[2].identifier
     return None
+
+
+def renamed_table(rest: list[Lexeme]) -> str | None:
+    """The new name of `RENAME TO new`."""
+    return rest[2].identifier if [one.upper for one in rest[:-1]] == ["RENAME", "TO"] else None
 
 
 def keeps_type(table: Table, rest: list[Lexeme]) -> bool:
@@ -215,21 +270,6 @@ def with_columns(
     return replace(table, columns=columns, primary_key=primary_key or kept, strategy=strategy)
 
 
-def check_alteration(connections: SessionConnections, table: Table, sql: str, rest: list[Lexeme]) -> None:
-    """Refuse what the shards would do but must not. rest: what stands behind the table's name."""
-    words = [lexeme.upper for lexeme in rest]
-    key = {name.lower() for name in table.shard_key}
-    named = next((lexeme for lexeme in rest[1:3] if lexeme.identifier.lower() in key), None)
-    if (
-        words[:1] == ["ALTER"]
-        and named is not None
-        and {"TYPE", "COLLATE"} & set(words)
-        and not _only_widens(table, named, rest)
-    ):
-        raise _cannot_change_key(table, named.identifier)
-    _check_draws(connections, sql, rest)
-
-
 def _check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) -> None:
     """Refuse an ALTER TABLE that names a sequence, unless it sets a default from one that exists."""
     if not draws(sql):
@@ -246,9 +286,8 @@ def _check_draws(connections: SessionConnections, sql: str, rest: list[Lexeme]) 
     execute(connections.gateway, bound)
 
 
-def _only_widens(table: Table, column: Lexeme, rest: list[Lexeme]) -> bool:
+def _only_widens(table: Table, name: str, rest: list[Lexeme]) -> bool:
     """Whether an ALTER … TYPE of a column of integers leaves their values: it has no USING but one that casts them."""
-    name = column.identifier.lower()
     at = next((at for at, lexeme in enumerate(rest) if lexeme.upper == "USING"), len(rest))
     using = [lexeme.identifier.lower() for lexeme in rest[at + 1 :]]
     is_cast = using in ([], [name]) or (

@@ -24,7 +24,7 @@ from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...shards.definitions import constraint_called, constraints_of, defaults_and_generated, keys_of
 from ...shards.elsewhere import defining_table
-from ...shards.names import shard_table
+from ...shards.names import shard_table, user_table
 from ...sql.constraints import (
     ForeignKeyClause,
     UniqueClause,
@@ -36,11 +36,13 @@ from ...sql.constraints import (
 from ...sql.lexer import Lexeme
 from ...sql.words import Words
 from ...types import quote_identifier
+from ..context import Context
 from .added_unique import item_added
 from .foreign_keys import keys_to, without_keys_on
 from .indexed import change_indexed
 from .indexes import drop_unique_index
 from .kept_keys import check_types, with_keys
+from .over_groups import alter_in_groups
 from .shard_changes import Writers
 from .unique_keys import free_name, is_kept, with_constraints, without_key
 
@@ -144,9 +146,7 @@ def altered_keys(table: Table, sql: str, rest: Sequence[Lexeme]) -> tuple[str, A
     return sql, AlteredKeys()
 
 
-def alter_constraint(
-    gateway: Gateway, connections: SessionConnections, table: Table, sql: str, rest: Sequence[Lexeme]
-) -> bool:
+def alter_constraint(context: Context, table: Table, sql: str, rest: Sequence[Lexeme]) -> bool:
     """Run an ALTER TABLE that adds a key for duckraft to keep, drops or renames a constraint. Whether it was one.
 
     rest: what stands behind the table's name. Raises errors.Error.
@@ -155,12 +155,12 @@ def alter_constraint(
         return False
     item = item_added(rest)
     if item is not None and is_of_table(item):
-        return _add(gateway, connections, table, item)
+        return _add(context, table, item)
     words = Words(sql, "ALTER TABLE name DROP CONSTRAINT [IF EXISTS] name | RENAME CONSTRAINT name TO name")
     words.index = next(at for at, lexeme in enumerate(words.lexemes) if lexeme.start == rest[0].start)
     if words.take("DROP", "CONSTRAINT"):
-        return _drop(gateway, connections, table, words)
-    return words.take("RENAME", "CONSTRAINT") and _rename(gateway, table, words)
+        return _drop(context, table, words)
+    return words.take("RENAME", "CONSTRAINT") and _rename(context.gateway, table, words)
 
 
 def _of_added(table: Table, sql: str, item: list[Lexeme], *, may_be_there: bool) -> tuple[str, AlteredKeys]:
@@ -180,7 +180,7 @@ def _of_added(table: Table, sql: str, item: list[Lexeme], *, may_be_there: bool)
     return sql, AlteredKeys(foreign, unique)
 
 
-def _add(gateway: Gateway, connections: SessionConnections, table: Table, item: list[Lexeme]) -> bool:
+def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
     foreign, unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
     if unique and unique[0].is_primary:
         _check_has_no_primary(table)
@@ -192,22 +192,21 @@ def _add(gateway: Gateway, connections: SessionConnections, table: Table, item: 
         raise ProgrammingError(
             f'syntax error at or near "{behind[0].text}"', sqlstate="42601", position=behind[0].start + 1
         )
-    keys = AlteredKeys(foreign, unique)
-    changed = keys.after(gateway, connections, table, None)
-    if changed.primary_key == table.primary_key or table.is_distributed:  # Groups get NOT NULL afterwards.
+    gateway, connections = context.gateway, context.connections
+    changed = AlteredKeys(foreign, unique).after(gateway, connections, table, None)
+    required = [
+        f"ALTER {quote_identifier(name)} SET NOT NULL"
+        for name in changed.primary_key
+        if not table.primary_key
+    ]
+    if not required or table.is_distributed:
         gateway.views.publish(gateway.catalog.with_table(changed))
+        for action in required:
+            alter_in_groups(context, table, f"ALTER TABLE {user_table(table)} {action}")
         return True
     statements = {
         home: [
-            Composed(
-                (
-                    (
-                        f"ALTER TABLE {shard_table(table, number)} ALTER {quote_identifier(name)} SET NOT NULL",
-                        None,
-                    ),
-                )
-            )
-            for name in changed.primary_key
+            Composed(((f"ALTER TABLE {shard_table(table, number)} {action}", None),)) for action in required
         ]
         for number, home in enumerate(table.placements)
     }
@@ -217,7 +216,8 @@ def _add(gateway: Gateway, connections: SessionConnections, table: Table, item: 
     return True
 
 
-def _drop(gateway: Gateway, connections: SessionConnections, table: Table, words: Words) -> bool:
+def _drop(context: Context, table: Table, words: Words) -> bool:
+    gateway = context.gateway
     may_be_missing = words.take("IF", "EXISTS")
     name = words.name()
     cascade = words.take_one("RESTRICT", "CASCADE") == "CASCADE"
@@ -243,7 +243,7 @@ def _drop(gateway: Gateway, connections: SessionConnections, table: Table, words
         if catalog is not gateway.catalog:
             gateway.views.publish(catalog)
         return False  # The table has to be altered itself.
-    if not drop_unique_index(gateway, connections, table, name) and not may_be_missing:
+    if not drop_unique_index(context, table, name) and not may_be_missing:
         raise _missing(table, name)
     return True
 
@@ -270,6 +270,8 @@ def _rename(gateway: Gateway, table: Table, words: Words) -> bool:
     )
     if changed == table:
         raise _missing(table, before)
+    if table.is_distributed and changed.kept_keys == table.kept_keys:
+        return False  # The groups have this constraint.
     gateway.views.publish(gateway.catalog.with_table(changed))
     return True
 

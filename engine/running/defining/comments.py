@@ -16,15 +16,17 @@ from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
 from ...storage import duck
 from ...types import quote_identifier
+from ..context import Context
 from .objects import run_and_publish
+from .over_groups import alter_in_groups, with_index
 from .shard_changes import change_shards
 
 _KINDS = {"FUNCTION": "MACRO"}
 
 
-def comment_on(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
+def comment_on(context: Context, sql: str) -> Result:
     """Run a COMMENT ON. The caller holds the write lock. Raises errors.Error."""
-    lexemes = significant(sql)
+    gateway, connections, lexemes = context.gateway, context.connections, significant(sql)
     start = 4 if [lexeme.upper for lexeme in lexemes[2:4]] == ["MACRO", "TABLE"] else 3
     kind = " ".join(lexeme.upper for lexeme in lexemes[2:start])
     found = name_at(lexemes, start)
@@ -35,8 +37,10 @@ def comment_on(gateway: Gateway, connections: SessionConnections, sql: str) -> R
         run_and_publish(gateway, connections, sql, None, None)
         return Result((), "COMMENT")
     rest = lexemes[found[1] :]
-    statements = _on_shards(gateway, sql, kind, owner, column, rest)
-    if statements:
+    distributed = with_index(gateway, owner) if kind == "INDEX" else gateway.find_grouped(owner)
+    if distributed is not None and kind in ("INDEX", "TABLE", "VIEW", "COLUMN"):
+        alter_in_groups(context, distributed.table, sql)
+    elif statements := _on_shards(gateway, sql, kind, owner, column, rest):
         # Plans do not depend on a comment, but each change of the shards has a version of its own.
         change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())
     else:

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 
 from ...gateway.connections import SessionConnections
-from ...gateway.gateway import Gateway
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.lexer import significant
@@ -17,33 +16,38 @@ from ...sql.several import dropped_names
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .alter import alter
+from ..context import Context
+from ..uncommitted import all_committed
+from .alter import alter, check_alter
 from .comments import comment_on
 from .indexes import create_index, drop_index
 from .objects import create_definition, drop_definition
 from .schemas import drop_schema
 from .sequences import create_sequence, drop_sequence
-from .tables import create_table, drop_tables
+from .tables import check_create, create_table, drop_tables
 from .triggers import define_trigger, following_triggers
 
 
-def run(
-    gateway: Gateway,
-    connections: SessionConnections,
-    statement: Statement,
-    parameters: Parameters,
-) -> Result:
-    """Run a statement that changes definitions. The caller holds the write lock. Raises errors.Error."""
+def check(context: Context, statement: Statement, parameters: Parameters) -> None:
+    """Raise those errors of CREATE TABLE and ALTER TABLE that the catalog shows, before writers are locked out."""
+    with all_committed(context):
+        if statement.kind is StatementKind.CREATE_TABLE:
+            check_create(context.gateway, context.connections, statement.text, parameters)
+        elif statement.kind is StatementKind.ALTER:
+            check_alter(context, statement.text)
+
+
+def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run DDL on local or distributed objects. The caller holds the write lock. Raises errors.Error."""
+    gateway, connections = context.gateway, context.connections
     if statement.object_kind == "TRIGGER":
         return define_trigger(gateway, connections, statement)
     with nullcontext() if statement.is_temporary else following_triggers(gateway, statement):
-        return _run(gateway, connections, statement, parameters)
+        return _run(context, statement, parameters)
 
 
-def _run(
-    gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters
-) -> Result:
-    sql = statement.text
+def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    gateway, connections, sql = context.gateway, context.connections, statement.text
     if statement.kind is StatementKind.CREATE_DEFINITION or statement.is_temporary:
         gateway.sequences.note_definition(sql)
     match statement.kind:
@@ -52,22 +56,21 @@ def _run(
         case StatementKind.CREATE_DEFINITION:
             return create_definition(gateway, connections, statement, parameters)
         case StatementKind.CREATE_INDEX:
-            return create_index(gateway, connections, sql)
+            return create_index(context, sql)
         case StatementKind.CREATE_SEQUENCE:
             return create_sequence(gateway, connections, statement)
         case StatementKind.COMMENT:
-            return comment_on(gateway, connections, sql)
+            return comment_on(context, sql)
         case StatementKind.ALTER:
-            return alter(gateway, connections, sql)
+            return alter(context, sql)
         case _:
-            return _drop(gateway, connections, sql, statement.object_kind, if_exists=statement.if_exists)
+            return _drop(context, sql, statement.object_kind, if_exists=statement.if_exists)
 
 
-def _drop(
-    gateway: Gateway, connections: SessionConnections, sql: str, kind: str, *, if_exists: bool
-) -> Result:
+def _drop(context: Context, sql: str, kind: str, *, if_exists: bool) -> Result:
+    gateway, connections = context.gateway, context.connections
     if kind == "INDEX":
-        return drop_index(gateway, connections, sql)
+        return drop_index(context, sql)
     if kind == "SEQUENCE":
         return drop_sequence(gateway, connections, sql)
     if kind == "SCHEMA":
@@ -75,7 +78,7 @@ def _drop(
     if kind != "TABLE":
         return drop_definition(gateway, connections, sql, kind)
     names = dropped_names(sql)
-    tables = [gateway.find_table(name) for name in names or ()]
+    tables = [gateway.find_listed(name) for name in names or ()]
     ours = [table for table in tables if table is not None]
     if names is None or len(names) == 1:
         if not ours:

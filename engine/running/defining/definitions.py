@@ -47,12 +47,17 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     is_beside = context.connections.transactions.explicit is not None and _is_beside(context, statement)
 
     def run() -> Result:
-        with changing_definitions(context, statement, is_own=is_own or is_beside):
+        groups = context.group_ddl
+        with (
+            changing_definitions(context, statement, is_own=is_own or is_beside)
+            if groups is None
+            else groups.locked()
+        ):
             is_table = statement.kind is StatementKind.CREATE_TABLE
             worded = (
                 statement.in_words(created_with_rowids(context, statement.text)) if is_table else statement
             )
-            return ddl.run(context.gateway, context.connections, worded, parameters)
+            return ddl.run(context, worded, parameters)
 
     result = _run_beside(context, statement, run) if is_beside else run()
     context.binder.forget_functions()

@@ -2,15 +2,19 @@
 which each would at another moment.
 
 The column is added without it, filled by an UPDATE, which sees to both, and then gets its default.
-Promises: the three are one transaction, or parts of the session's. The UPDATE fires no triggers.
+Likewise, ALTER … TYPE … USING evaluates a volatile expression once for all copies of a distributed reference table.
+Promises: the steps are one transaction, or parts of the session's. The UPDATE fires no triggers.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
+from ...catalog.model import Table
 from ...gateway.composed import at_position
 from ...results.result import Result
+from ...shards.names import user_table
 from ...sql.determinism import instants
 from ...sql.lexer import Lexeme, significant
 from ...sql.names import name_at
@@ -23,6 +27,7 @@ from ..dml.steps import one_transaction
 from ..dml.temporary import is_about_temporary
 from ..dml.unsteady import unsteady_call
 
+_NEW_VALUE = '"duckraft new value"'
 _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENCES", "CONSTRAINT", "COLLATE"})
 
 
@@ -33,8 +38,15 @@ def drawn_column(context: Context, statement: Statement) -> Callable[[], Result]
     start = start_of_target(lexemes)
     name, at = name_at(lexemes, start) or (("",), len(lexemes))
     words = [lexeme.upper for lexeme in lexemes]
-    table = context.gateway.find_listed(name) if words[at : at + 1] == ["ADD"] else None
-    if table is None or "DEFAULT" not in words[at:] or is_about_temporary(context, sql):
+    table = context.gateway.find_listed(name)
+    if table is None or is_about_temporary(context, sql):
+        return None
+    behind = at + 2 + (words[at + 1 : at + 2] == ["COLUMN"])
+    if words[at : at + 1] == ["ALTER"] and "TYPE" in words[behind : behind + 3] and "USING" in words[at:]:
+        kind, using = lexemes[words.index("TYPE", behind)], lexemes[words.index("USING", at)]
+        is_volatile = _differs_by_copy(context, table, sql[using.end :])
+        return partial(_retype, context, table, sql, kind, using) if is_volatile else None
+    if words[at : at + 1] != ["ADD"] or "DEFAULT" not in words[at:]:
         return None
     target = sql[lexemes[start].start : lexemes[at - 1].end]
     at += 1 + (words[at + 1] == "COLUMN")
@@ -47,8 +59,7 @@ def drawn_column(context: Context, statement: Statement) -> Callable[[], Result]
         return None  # What a foreign key does, or nothing that DuckDB takes.
     end = _end_of_default(lexemes, first + 1)
     default = sql[lexemes[first].end : lexemes[end - 1].end]
-    has_copies = table.is_distributed and table.is_reference
-    is_drawn = draws(default) or instants(default) or (has_copies and unsteady_call(significant(default)))
+    is_drawn = draws(default) or instants(default) or _differs_by_copy(context, table, default)
     if not is_drawn or sql[column.end :].lstrip().startswith("."):
         return None
     blanked = [(first, end), *((at, at + 2) for at in _not_null(lexemes) if not first <= at < end)]
@@ -70,6 +81,25 @@ def drawn_column(context: Context, statement: Statement) -> Callable[[], Result]
         return Result((), "ALTER TABLE")
 
     return add
+
+
+def _differs_by_copy(context: Context, table: Table, expression: str) -> bool:
+    """Whether groups that each have a copy of the table might compute different values."""
+    is_volatile = unsteady_call(significant(expression)) is not None or context.gateway.calls_macro(
+        expression
+    )
+    return table.is_distributed and table.is_reference and is_volatile
+
+
+def _retype(context: Context, table: Table, sql: str, kind: Lexeme, using: Lexeme) -> Result:
+    """Compute the new values in a column of their own. kind, using: the words TYPE and USING."""
+    target = user_table(table)
+    with one_transaction(context), at_position(using.start + 1):
+        context.run(f"ALTER TABLE {target} ADD COLUMN {_NEW_VALUE} {sql[kind.end : using.start]}")
+        changes.step(context, Statement(f"UPDATE {target} SET {_NEW_VALUE} = {sql[using.end :]}"), None)
+        context.run(f"{sql[: using.end]} {_NEW_VALUE}")
+        context.run(f"ALTER TABLE {target} DROP COLUMN {_NEW_VALUE}")
+    return Result((), "ALTER TABLE")
 
 
 def _end_of_default(lexemes: list[Lexeme], first: int) -> int:

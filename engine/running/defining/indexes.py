@@ -26,27 +26,35 @@ from ...sql.names import name_at, object_name
 from ...sql.several import dropped_names
 from ...storage import duck
 from ...types import quote_identifier
+from ..context import Context
 from .foreign_keys import without_keys_on
+from .over_groups import alter_in_groups, with_index
 from .shard_changes import change_shards
 from .unique_keys import check_index, free_name, is_kept_index, key_of_index
 
 
-def create_index(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
+def create_index(context: Context, sql: str) -> Result:
     """Run a CREATE INDEX. The caller holds the write lock. Raises errors.Error."""
-    lexemes = significant(sql)
+    gateway, connections, lexemes = context.gateway, context.connections, significant(sql)
     at = next((index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON"), len(lexemes))
     found = name_at(lexemes, at)
-    table = gateway.find_table(found[0]) if found is not None else None
+    table = gateway.find_listed(found[0]) if found is not None else None
     if found is None or table is None:
         duck.execute(connections.gateway, sql)
         return Result((), "CREATE INDEX")
     words = [lexeme.upper for lexeme in lexemes[:at]]
     name = object_name(sql, "INDEX")[-1]
-    if homes_of_index(gateway.instance, gateway.catalog, (table.schema, name)):
+    index = table.schema, name
+    if homes_of_index(gateway.instance, gateway.catalog, index) or with_index(gateway, index):
         if "EXISTS" in words:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
-    sql, keyed = without_kept_key(gateway, connections, table, sql)
+    sql, keyed = _without_kept_key(gateway, connections, table, sql)
+    if table.is_distributed:
+        if keyed is not table:
+            gateway.views.publish(gateway.catalog.with_table(keyed))
+        alter_in_groups(context, table, sql)
+        return Result((), "CREATE INDEX")
     start, end = lexemes[at].start, lexemes[found[1] - 1].end
     statements = {
         home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (sql[end:], end)))]
@@ -61,7 +69,7 @@ def create_index(gateway: Gateway, connections: SessionConnections, sql: str) ->
     return Result((), "CREATE INDEX")
 
 
-def without_kept_key(
+def _without_kept_key(
     gateway: Gateway, connections: SessionConnections, table: Table, sql: str
 ) -> tuple[str, Table]:
     """A CREATE INDEX as the shards get it, and the table with the unique key that they cannot keep, if it is one.
@@ -86,35 +94,37 @@ def without_kept_key(
     return sql[: clause.end], table
 
 
-def drop_index(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
+def drop_index(context: Context, sql: str) -> Result:
     """Drop an index on every shard that has it. The caller holds the write lock. Raises errors.Error."""
-    name = object_name(sql, "INDEX")
+    gateway, connections, name = context.gateway, context.connections, object_name(sql, "INDEX")
+    distributed = with_index(gateway, name)
     homes = (
         {}
         if gateway.is_elsewhere(name)
         else homes_of_index(gateway.instance, gateway.catalog, gateway.schema_and_name(name))
     )
-    if not homes or len(dropped_names(sql) or ()) > 1:
+    if not (homes or distributed) or len(dropped_names(sql) or ()) > 1:
         duck.execute(connections.gateway, sql)  # Which says what is wrong.
         return Result((), "DROP INDEX")
     statements = {
         number: [Composed(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
     }
     cascade = "CASCADE" in (lexeme.upper for lexeme in significant(sql)[-2:])
-    _change(
-        gateway,
-        connections,
-        statements,
-        _without_index(gateway, gateway.schema_and_name(name), cascade=cascade),
-    )
+    catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=cascade)
+    if distributed is None:
+        _change(gateway, connections, statements, catalog)
+    else:
+        if catalog is not gateway.catalog:
+            gateway.views.publish(catalog)
+        alter_in_groups(context, distributed.table, sql)
     return Result((), "DROP INDEX")
 
 
-def drop_unique_index(gateway: Gateway, connections: SessionConnections, table: Table, name: str) -> bool:
+def drop_unique_index(context: Context, table: Table, name: str) -> bool:
     """Drop the index that keeps a unique key of a table; whether there is one of this name. Raises errors.Error."""
-    if _unique_columns(gateway, table, name) is None:
+    if _unique_columns(context.gateway, table, name) is None:
         return False
-    drop_index(gateway, connections, f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}")
+    drop_index(context, f"DROP INDEX {quote_identifier(table.schema)}.{quote_identifier(name)}")
     return True
 
 
@@ -122,7 +132,7 @@ def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) ->
     """The catalog without the unique key that an index is, if it is one. Raises ProgrammingError if that is needed."""
     catalog = gateway.catalog
     parents = {key.parent_key for table in catalog.listed_tables() for key in table.foreign_keys}
-    for table in catalog.ready_tables():
+    for table in catalog.listed_tables():
         if table.key[0] == name[0].lower() and (table.unique_keys or table.key in parents):
             columns = _unique_columns(gateway, table, name[1])
             if columns is not None:

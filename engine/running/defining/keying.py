@@ -34,7 +34,7 @@ def add_primary_key(
         return False
     opening = start + 2
     closing = matching_parenthesis(rest, opening) if opening < len(rest) else None
-    if closing is None or closing != len(rest) - 1 or table.primary_key:
+    if closing is None or closing != len(rest) - 1 or table.primary_key or table.is_distributed:
         return False
     columns = _columns(gateway, table)
     if columns is None or _has_foreign_keys(gateway, table):

@@ -81,7 +81,7 @@ def drop_definition(gateway: Gateway, connections: SessionConnections, sql: str,
         duck.execute(connections.gateway, sql)
         return Result((), tag)
     schema, last = _place(gateway, stored, name)
-    if stored == "VIEW" and gateway.catalog.table(schema, last) is not None:
+    if stored == "VIEW" and gateway.catalog.listed_table(schema, last) is not None:
         raise ProgrammingError(
             f'"{last}" is not a view', sqlstate="42809", hint=f"Use DROP TABLE {quote_identifier(last)}."
         )

@@ -1,34 +1,40 @@
-"""What the catalog says of a table over groups whose name another table wants, or that is dropped.
+"""The catalog's side of DDL on distributed tables.
 
 Leaves to others: what the groups do about it (`running/distributed`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from ...catalog.model import Catalog, GroupedTable, Stray, Table
-from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
-from ...gateway.names import check_name
-from ...sql.clauses import CreateTable
+from ...sql.names import object_name
+from ..context import Context
+from ..switches import MovedError
+
+_CREATE_INDEX = ("CREATE INDEX", "CREATE UNIQUE INDEX")
 
 
-def is_wanted(gateway: Gateway, create: CreateTable) -> bool:
-    """Whether a table is to be made: not if IF NOT EXISTS finds one, over groups or not.
+def alter_in_groups(context: Context, table: Table, sql: str) -> None:
+    """As `GroupDdl.alter`."""
+    if context.group_ddl is None:  # The table became distributed while the statement waited for its lock.
+        raise MovedError
+    context.group_ddl.alter(table, sql)
 
-    Raises ProgrammingError or NotSupportedError for a name that it cannot have.
-    """
-    schema, name = gateway.schema_and_name(create.name)
-    is_over_groups = (schema.lower(), name.lower()) in gateway.catalog.grouped
-    if create.if_not_exists and (is_over_groups or gateway.catalog.table(schema, name) is not None):
-        return False
-    if is_over_groups and not create.or_replace:
-        raise ProgrammingError(
-            f'Table with name "{name}" already exists!',
-            sqlstate="42P07",
-            hint="DROP it first, or use CREATE OR REPLACE TABLE or CREATE TABLE IF NOT EXISTS.",
-        )
-    check_name(gateway, schema, name, or_replace=create.or_replace)
-    return True
+
+def index_names(made_by: Iterable[str]) -> set[str]:
+    """The folded names of the indexes in a `GroupedTable.made_by`."""
+    return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
+
+
+def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:
+    """The distributed table that has an index of this name."""
+    schema, index = map(str.lower, gateway.schema_and_name(name))
+    tables = () if gateway.is_elsewhere(name) else gateway.catalog.grouped.values()
+    return next(
+        (one for one in tables if one.table.key[0] == schema and index in index_names(one.made_by)), None
+    )
 
 
 def aside_name(table: Table) -> str:

@@ -11,7 +11,6 @@ from ...catalog.model import Table
 from ...coordination.cluster_settings import SETTINGS
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
-from ...results.result import Result
 
 
 def checked_mode(gateway: Gateway, mode: str, position: int) -> str:
@@ -30,8 +29,7 @@ def checked_mode(gateway: Gateway, mode: str, position: int) -> str:
     return SETTINGS["replication_mode"].checked(mode)
 
 
-def set_mode(gateway: Gateway, table: Table, mode: str, position: int) -> Result:
+def set_mode(gateway: Gateway, table: Table, mode: str, position: int) -> None:
     """Replicate a table so from the next commit on. The caller holds the write lock. Raises errors.Error."""
     changed = replace(table, replication=checked_mode(gateway, mode, position))
     gateway.catalogs.publish(gateway.catalog.with_table(changed))
-    return Result((), "ALTER TABLE")

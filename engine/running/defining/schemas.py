@@ -17,7 +17,7 @@ from ...storage import duck
 from .foreign_keys import check_is_not_parent
 from .objects import finish_logs, is_elsewhere, run_and_publish
 from .sequences import dependents_of
-from .tables import sweep, without_tables
+from .tables import finish_drop, without_tables
 
 
 def drop_schema(gateway: Gateway, connections: SessionConnections, sql: str) -> Result:
@@ -36,17 +36,11 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, sql: str) -> 
             hint="Drop the objects in the schema first, or use DROP SCHEMA … CASCADE.",
         )
     check_is_not_parent(gateway, tables, cascade=True)
-    before = gateway.catalog.version
+    before = gateway.catalog
     finish_logs(gateway, (known for known in gateway.catalog.definitions if known.schema.lower() == schema))
     changed, owned = without_tables(_without_definitions(gateway, schema), tables)
     run_and_publish(gateway, connections, sql, None, lambda: changed)
-    for sequence in owned:
-        gateway.sequences.hide(sequence)
-    for table in tables:
-        if table.schema.lower() != schema:
-            gateway.views.hide(table)
-    gateway.views.show_since(before)
-    sweep(gateway, tables)
+    finish_drop(gateway, before, tables, owned)
     numbers = [known.number for known in gateway.catalog.shards]
     with gateway.writing() as transactions, transactions.atomic(numbers) as writers:
         for number, writer in writers.items():
@@ -56,7 +50,7 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, sql: str) -> 
 
 def _tables_of(gateway: Gateway, schema: str) -> list[Table]:
     """The tables in the schema, and those elsewhere whose defaults draw from a sequence in it."""
-    tables = {table.key: table for table in gateway.catalog.ready_tables() if table.schema.lower() == schema}
+    tables = {table.key: table for table in gateway.catalog.listed_tables() if table.schema.lower() == schema}
     for sequence in gateway.catalog.sequences:
         if sequence.schema.lower() == schema:
             tables |= {table.key: table for table in dependents_of(gateway, sequence)}

@@ -119,22 +119,11 @@ def with_owner_renamed(catalog: Catalog, table: Table, renamed: Table) -> Catalo
     return catalog
 
 
-def dependents_of(gateway: Gateway, sequence: Sequence) -> list[Table]:
-    """The tables that have a default from the sequence, or own it.
-
-    Raises ProgrammingError if one over groups has: nothing takes that along.
-    """
-    for one in gateway.catalog.grouped.values():
-        if one.table.key == sequence.owner or sequence.key in _drawn_by_defaults(gateway, one.table):
-            raise ProgrammingError(
-                f'Cannot drop entry "{sequence.name}" because there are entries that depend on it.',
-                sqlstate="2BP01",
-                detail=f'table "{one.table.name}" depends on sequence "{sequence.name}".',
-                hint="DROP that table first, or use ALTER TABLE … ALTER … DROP DEFAULT.",
-            )
+def dependents_of(gateway: Gateway, sequence: Sequence, among: Iterable[Table] | None = None) -> list[Table]:
+    """The tables that have a default from the sequence, or own it. Searching local ones needs the write lock."""
     return [
         table
-        for table in gateway.catalog.ready_tables()
+        for table in (gateway.catalog.listed_tables() if among is None else among)
         if table.key == sequence.owner or sequence.key in _drawn_by_defaults(gateway, table)
     ]
 

@@ -114,15 +114,13 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
         with at_position(clause.position):
             return duck.rows(connection, f"SELECT CAST(({expression}) AS {kind})")[0][0]
 
-    if clause.is_silent and not _can_place_rows(create, shape):
-        clause = replace(clause, kind="reference")
     strategy = strategy_for(clause, shape, gateway.catalog.default_shards, other, evaluate)
     _check_stored(shape, strategy, clause.position)
     _check_collations(create, shape, [column.name for column in strategy.key])
     return strategy
 
 
-def _can_place_rows(create: CreateTable, shape: Shape) -> bool:
+def can_place_rows(create: CreateTable, shape: Shape) -> bool:
     """Whether the primary key can be the shard key. A table that asks for none is a reference table otherwise."""
     key = {name.lower() for name in shape.primary_key}
     items = (

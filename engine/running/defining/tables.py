@@ -10,7 +10,7 @@ Leaves to others: columns, keys and the strategy (`shape.py`), calling the rest 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import zip_longest
@@ -25,7 +25,7 @@ from ...gateway.composed import numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
-from ...gateway.names import REPLACEMENT, full_type_names
+from ...gateway.names import REPLACEMENT, check_name, full_type_names
 from ...lazy import dataclass
 from ...participants.lookup import participant_of
 from ...results.result import Result
@@ -48,25 +48,19 @@ from .constraint_names import some_names
 from .declaring import copied_columns, with_declared
 from .foreign_keys import check_is_not_parent
 from .kept_keys import with_declared_keys, without_keys, without_keys_to
-from .over_groups import given_up, is_wanted
+from .over_groups import given_up
 from .replicating import checked_mode
-from .shape import column_list, shape_of, strategy_of
+from .shape import can_place_rows, column_list, shape_of, strategy_of
 
 
 @dataclass(frozen=True, slots=True)
-class _Creation:
-    """A CREATE TABLE on its way: what was asked for, and by whom.
-
-    keeps_columns: with a query too, the columns are made as they are written, constraints and all. collations: of
-    columns that come from the query, by name. pattern: as in `Shape`.
-    """
+class Creation:
+    """A CREATE TABLE on its way: what was asked for, and by whom. pattern: as in `Shape`."""
 
     gateway: Gateway
     connections: SessionConnections
     create: CreateTable
     parameters: Parameters
-    keeps_columns: bool = False
-    collations: tuple[tuple[str, str], ...] = ()
     pattern: Rows | None = None
 
 
@@ -81,36 +75,65 @@ def create_table(
             return _create_elsewhere(gateway, connections, as_duckdb(sql)[0], create, parameters)
         if create.clause.groups or create.clause.nodes:
             cluster_of(gateway)  # Without one there are none.
-        if connections.prefers_reference and create.clause.is_silent:
-            create = replace(create, clause=replace(create.clause, kind="reference"))
-        schema, name = gateway.schema_and_name(create.name)
-        existing = gateway.catalog.table(schema, name)
         if not is_wanted(gateway, create):
             return created(None)
-        if (replaced := gateway.catalog.listed_table(schema, name)) is not None:
-            check_is_not_parent(gateway, [replaced])
-        create, clauses = without_keys(create)
-        written = create.columns_sql
-        create = replace(create, columns_sql=without_timing(written))
-        shape = shape_of(connections, create, parameters)
-        shape = replace(
-            shape, columns=with_declared(shape.columns, copied_columns(gateway, create.query), declared)
-        )
-        strategy = strategy_of(gateway, connections.gateway, create, replace(shape, keys=()))
-        replication = checked_mode(gateway, create.clause.replication, create.clause.position)
-        table = _new_table(gateway, create, shape, strategy, replication, [one.parent for one in clauses])
-        table, columns_sql = with_declared_keys(gateway, table, written, shape.keys, clauses)
-        create = replace(create, columns_sql=columns_sql)
-        table = replace(table, constraint_names=some_names(constraint_names(columns_sql)))
+        creation, table = planned(Creation(gateway, connections, create, parameters), declared)
         gateway.shard_files.ensure(table.placements)
-        creation = _Creation(
-            gateway, connections, create, parameters, collations=shape.collations, pattern=shape.pattern
-        )
         if (over_groups := gateway.catalog.grouped.get(table.key)) is not None:
             return _replace_over_groups(creation, over_groups, table)
-        if existing is None:
-            return _build(creation, table)
-        return _replace(creation, existing, table)
+        existing = gateway.catalog.table(*table.key)
+        return _build(creation, table) if existing is None else _replace(creation, existing, table)
+
+
+def check_create(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:
+    """Raise the errors in the columns and constraints of a CREATE TABLE. The caller holds the write lock."""
+    with numbered_from(sql):
+        text, declared = as_duckdb(number_parameters(sql))
+        create = parse_create_table(text)
+        if create.query is None and not gateway.is_elsewhere(create.name) and is_wanted(gateway, create):
+            unsharded = replace(create, clause=ShardClause(kind="reference"))
+            planned(Creation(gateway, connections, unsharded, parameters), declared)
+
+
+def is_wanted(gateway: Gateway, create: CreateTable) -> bool:
+    """False if IF NOT EXISTS finds the table. Raises errors.Error for a name that it cannot have."""
+    schema, name = gateway.schema_and_name(create.name)
+    if create.if_not_exists and gateway.catalog.listed_table(schema, name) is not None:
+        return False
+    check_name(gateway, schema, name, or_replace=create.or_replace)
+    return True
+
+
+def planned(
+    creation: Creation,
+    declared: Mapping[str, str],
+    placed: Callable[[ShardClause, Shape], ShardClause] = lambda clause, _: clause,
+) -> tuple[Creation, Table]:
+    """Validate a CREATE TABLE. Returns it without the keys that shards do not get, and the table for the catalog.
+
+    declared: as `with_declared` takes it. placed: adapts the sharding clause to replication groups.
+    """
+    gateway, connections = creation.gateway, creation.connections
+    if (replaced := gateway.find_listed(creation.create.name)) is not None:
+        check_is_not_parent(gateway, [replaced])
+    create, clauses = without_keys(creation.create)
+    written, clause = create.columns_sql, create.clause
+    create = replace(create, columns_sql=without_timing(written))
+    shape = shape_of(connections, create, creation.parameters)
+    shape = replace(
+        shape, columns=with_declared(shape.columns, copied_columns(gateway, create.query), declared)
+    )
+    if clause.is_silent and (connections.prefers_reference or not can_place_rows(create, shape)):
+        clause = replace(clause, kind="reference")
+    sharded = replace(create, clause=placed(clause, shape))
+    strategy = strategy_of(gateway, connections.gateway, sharded, replace(shape, keys=()))
+    replication = checked_mode(gateway, clause.replication, clause.position)
+    table = _new_table(gateway, create, shape, strategy, replication, [one.parent for one in clauses])
+    table, columns_sql = with_declared_keys(gateway, table, written, shape.keys, clauses)
+    table = replace(table, constraint_names=some_names(constraint_names(columns_sql)))
+    if create.query is not None:
+        columns_sql = column_list(table.columns, shape.collations)
+    return replace(creation, create=replace(create, columns_sql=columns_sql), pattern=shape.pattern), table
 
 
 def rebuild_table(
@@ -135,7 +158,7 @@ def rebuild_table(
     )
     gateway.shard_files.ensure(table.placements)
     filled = replace(create, query=f"SELECT * FROM {name}")
-    _replace(_Creation(gateway, connections, filled, None, keeps_columns=True), existing, table)
+    _replace(Creation(gateway, connections, filled, None), existing, table)
 
 
 def _new_table(
@@ -177,27 +200,40 @@ def drop_tables(
     them go, too; without it they are a ProgrammingError.
     """
     check_is_not_parent(gateway, tables, cascade=cascade)
-    before = gateway.catalog.version
+    before = gateway.catalog
     catalog = sparing_shared(gateway, gateway.catalog if catalog is None else catalog, tables)
     catalog, owned = without_tables(catalog, tables)
     gateway.catalogs.publish(catalog)
+    finish_drop(gateway, before, tables, owned)
+
+
+def finish_drop(
+    gateway: Gateway, before: Catalog, tables: Sequence[Table], owned: Sequence[SequenceOfCatalog]
+) -> None:
+    """Remove from the gateway and the local shards what `without_tables` has removed from the catalog."""
     for sequence in owned:
         gateway.sequences.hide(sequence)
     for table in tables:
-        gateway.views.hide(table)
-    gateway.views.show_since(before)
-    sweep(gateway, tables)
+        if table.is_distributed:
+            gateway.views.hide_over_groups(before.grouped[table.key])
+        else:
+            gateway.views.hide(table)
+    gateway.views.show_since(before.version)
+    sweep(gateway, [table for table in tables if not table.is_distributed])
 
 
 def without_tables(catalog: Catalog, tables: Sequence[Table]) -> tuple[Catalog, list[SequenceOfCatalog]]:
-    """The catalog with these tables DROPPING, and without the sequences that they own; these sequences."""
+    """The catalog with these tables DROPPING or stray, and without the sequences that they own; these sequences."""
     keys = {table.key for table in tables}
     owned = [sequence for sequence in catalog.sequences if sequence.owner in keys]
     for sequence in owned:
         catalog = catalog.without_sequence(sequence.schema, sequence.name)
     catalog = without_keys_to(catalog, tables)
     for table in tables:
-        catalog = catalog.with_table(replace(table, state=TableState.DROPPING))
+        if not table.is_distributed:
+            catalog = catalog.with_table(replace(table, state=TableState.DROPPING))
+        elif table.key in catalog.grouped:  # A statement may name it twice.
+            catalog = given_up(catalog, catalog.grouped[table.key])
     return catalog, owned
 
 
@@ -255,7 +291,7 @@ def finish_replacement(gateway: Gateway, existing: Table, aside: Table) -> Table
     return table
 
 
-def _build(creation: _Creation, table: Table) -> Result:
+def _build(creation: Creation, table: Table) -> Result:
     """Make a new table on its shards, fill it if there is a query, show it."""
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
@@ -270,7 +306,7 @@ def _build(creation: _Creation, table: Table) -> Result:
     return created(count)
 
 
-def _replace(creation: _Creation, existing: Table, table: Table) -> Result:
+def _replace(creation: Creation, existing: Table, table: Table) -> Result:
     """CREATE OR REPLACE: the new table is made and filled beside the old one, and takes its name at the end."""
     gateway = creation.gateway
     aside = replace(table, name=table.name + REPLACEMENT)
@@ -288,7 +324,7 @@ def _replace(creation: _Creation, existing: Table, table: Table) -> Result:
     return created(count)
 
 
-def _replace_over_groups(creation: _Creation, existing: GroupedTable, table: Table) -> Result:
+def _replace_over_groups(creation: Creation, existing: GroupedTable, table: Table) -> Result:
     """The same for an old table over groups: no shard has its name, so one change of the catalog does it."""
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
@@ -312,12 +348,10 @@ def _take_back(gateway: Gateway, table: Table, failure: BaseException) -> None:
         sweep(gateway, [table])
 
 
-def _make(creation: _Creation, table: Table) -> int | None:
+def _make(creation: Creation, table: Table) -> int | None:
     """Make the table on its shards, and fill it if there is a query: the number of rows then."""
     gateway, connections, create = creation.gateway, creation.connections, creation.create
     columns = full_type_names(gateway, on_shards(create.columns_sql))
-    if create.query is not None and not creation.keeps_columns:
-        columns = column_list(table.columns, creation.collations)
     with connections.transactions.atomic(table.homes) as writers:
         for number in range(table.strategy.shard_count):
             home = table.placements[number]

@@ -1,7 +1,7 @@
 """Runs a statement that uses distributed tables, on the node that coordinates it.
 
-Queries and DDL have modules here. Writes and locks go to the one executor (`running/dml`), for which this module
-provides a transaction that commits in the groups.
+Queries have modules here. Writes, locks and DDL go to the one executor (`running/dml`, `running/defining`), for which
+this module provides a transaction that commits in the groups.
 Promises: a statement that was planned by outdated DDL starts again if it has done nothing, and fails otherwise.
 """
 
@@ -9,10 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial
 
-from ...catalog.model import GroupedTable
-from ...errors import Error, ProgrammingError, SerializationError
+from ...errors import Error, Notice, SerializationError
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.isolation import Isolation
@@ -23,19 +21,22 @@ from ...sql.statement import Statement
 from ...storage.rows import HANDED_IN
 from ...types import Parameters
 from ..context import Context
+from ..defining import ddl
 from ..defining.drawn_columns import drawn_column
 from ..files.reading_files import reading_files
 from ..forwarding.at_primary import unknown_outcome
 from ..forwarding.destination import DEFINITIONS
 from ..holding import refusal
+from ..local import is_full_checkpoint
 from ..reading.row_numbers import with_rowids
 from ..switches import MovedError
 from ..transactions import own_transaction
 from .connections.home import is_primary
 from .connections.outdated import MovedPlanError, OutdatedPlanError
-from .connections.sessions import GroupSessions, sessions_of
-from .definitions import altering, constraints, tables
+from .connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
+from .definitions import altering
 from .definitions.fence import fenced, fenced_tables
+from .definitions.group_ddl import DistributedDdl, affected_tables
 from .explaining import explain
 from .footprint import Footprint, footprint_of
 from .names.naming import EXPLAINS, named
@@ -48,10 +49,6 @@ from .routing import can_coordinate, is_fed
 from .transactions import committing, ending
 
 RunHere = Callable[[Statement, Parameters], Result]
-
-_DEFINES = frozenset(
-    {StatementKind.DROP, StatementKind.ALTER, StatementKind.CREATE_INDEX, StatementKind.COMMENT}
-)
 
 
 def run(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
@@ -69,7 +66,24 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
         and (result := _run_ddl(context, statement, parameters, run_here)) is not None
     ):
         return result
+    if is_full_checkpoint(statement.text):
+        result = run_here(statement, parameters)
+        _checkpoint_groups(context)
+        return result
     return _read(context, statement, parameters, run_here)
+
+
+def _checkpoint_groups(context: Context) -> None:
+    """Checkpoint the primary of each group. No commit depends on it, so an unreachable group is only a warning."""
+    sessions = sessions_of(context)
+    for group in groups_of(context):
+        try:
+            sessions.execute(group, "CHECKPOINT", is_harmless=True).close()
+        except Error as error:
+            if not is_loss(error) or group in sessions.begun:
+                raise
+            message = f'skipped the checkpoint of replication group "{group}", which is unreachable'
+            context.notices.append(Notice(message, "01000", detail=error.message, severity="WARNING"))
 
 
 def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
@@ -213,49 +227,26 @@ def _after_loss(error: Error, *, may_have_committed: bool) -> Error:
 def _run_ddl(
     context: Context, statement: Statement, parameters: Parameters, run_here: RunHere
 ) -> Result | None:
-    """DDL on a distributed table, or that adds a constraint or trigger for one; None for any other."""
-    found = (
-        named(context, statement) if statement.kind in _DEFINES and statement.object_kind != "TRIGGER" else []
-    )
-    ruled = fenced_tables(context, statement)
+    """DDL that affects distributed tables, or adds a constraint or trigger for one; None for any other."""
+    found, ruled = affected_tables(context, statement), fenced_tables(context, statement)
     if not found and not ruled:
         return None
     context.connections.transactions.check_usable()
     sessions_of(context).planned.forget()
-    add = drawn_column(context, statement) if statement.kind is StatementKind.ALTER else None
-    if (ruled or add) and context.connections.transactions.explicit is None:
+    steps = drawn_column(context, statement) if statement.kind is StatementKind.ALTER else None
+    if context.connections.transactions.explicit is None and (
+        ruled or steps or altering.needs_transaction(found[0].table, statement.text)
+    ):
+        if steps is None:
+            ddl.check(context, statement, parameters)
         return _run_in_block(context, statement, parameters)
-    if add is not None:
-        return add()
-    here = partial(run_here, statement, parameters)
+    if steps is not None:
+        return steps()
     with fenced(context, ruled):
-        if not found:
-            return here()
-        statement = statement.in_words(written_out(context.gateway, statement.text))
-        if ruled:
-            return constraints.alter(context, statement, found[0].table.key)
-        return _define(context, statement, found, here)
-
-
-def _define(
-    context: Context, statement: Statement, found: list[GroupedTable], run_here: Callable[[], Result]
-) -> Result:
-    """A statement that changes or drops what is defined."""
-    if statement.kind is not StatementKind.DROP or statement.object_kind == "INDEX":
-        return altering.alter(context, statement, found[0])
-    if statement.object_kind == "SCHEMA":
-        if significant(statement.text)[-1].upper != "CASCADE":
-            raise ProgrammingError(
-                f'cannot drop the schema because it contains table "{found[0].table.name}"',
-                sqlstate="2BP01",
-                hint="Drop the objects in the schema first, or use DROP SCHEMA … CASCADE.",
-            )
-        tables.drop(context, statement, found)
-        return run_here()
-    if statement.object_kind not in ("TABLE", "VIEW"):
-        return run_here()  # Sequences, types and macros have names of their own.
-    if statement.object_kind != "TABLE":
-        raise ProgrammingError(
-            f'"{found[0].table.name}" is a table', sqlstate="42809", hint="Use DROP TABLE."
+        context.group_ddl = (
+            DistributedDdl(context, statement, found, is_fenced=bool(ruled)) if found else None
         )
-    return tables.drop(context, statement, found)
+        try:
+            return run_here(statement, parameters)
+        finally:
+            context.group_ddl = None

@@ -21,6 +21,7 @@ from ..dml.drawn_values import LONGEST_TEXT, drawing_keys, left_to_sequences
 from ..forwarding.destination import DEFINITIONS
 from .connections.home import is_primary
 from .definitions.fence import fenced_tables
+from .definitions.group_ddl import affected_tables
 from .definitions.placing import groups_for
 from .footprint import DML, Footprint, footprint_of
 from .names.naming import EXPLAINS, explained, find, named
@@ -98,7 +99,7 @@ def defines_over_groups(context: Context, statement: Statement) -> bool:
         made = parse_create_table(as_duckdb(number_parameters(statement.text))[0])
         if not made.temporary and (find(context, made.name) is not None or groups_for(context, made)):
             return True
-    elif statement.kind in DEFINITIONS and named(context, statement):
+    elif statement.kind in DEFINITIONS and affected_tables(context, statement):
         return True
     return statement.kind in DEFINITIONS and bool(fenced_tables(context, statement))
 

@@ -1,46 +1,42 @@
-"""Changes of the definition of a table over groups: ALTER TABLE, CREATE INDEX, DROP INDEX, COMMENT ON.
+"""Applies DDL in all groups of a distributed table or in none, although any node may fail at any time.
 
-The groups change one after the other, and each node may be lost at any moment. So these are the steps:
-
-1. Every group is reached, and has the definition that the catalog tells (`GroupedTable.made_by`).
-2. The change is noted in the catalog, beside the table. From here on it is decided.
+1. Every group is reached, and the catalog has their definition of the table (`GroupedTable.made_by`).
+2. The change is recorded in the catalog as pending. Statements on the table wait from here on.
 3. Each group runs the statement.
-4. The catalog gets the definition that the groups have now, and the note is gone.
+4. The catalog gets the new definition, which ends the pending change.
 
-If a group refuses its rows to be changed so, `is_undone` is noted, the others take the change back, and the note goes.
-Who dies between two of these steps leaves the note. Whoever comes next (`finish`: the next statement about the table,
-or the node's upkeep) goes on at step 3: a group has made a change if its definition is not that of before.
-Promises: statements wait while a table is noted as changing. All groups have a change in the end, or none.
-Leaves to others: what a group does with its shards (`defining/`), making and dropping tables (`tables.py`).
+If a group refuses, `is_undone` is recorded and the others run the inverse statement. DDL that rows can violate and that
+has no inverse runs in a transaction (`needs_transaction`). After a crash, `finish` continues at step 3: a group has
+applied a change if its definition differs from the catalog's.
 """
 
 from __future__ import annotations
 
 import time
-from contextlib import suppress
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....catalog.model import GroupedChange, GroupedTable
-from ....errors import Error, NotSupportedError, OperationalError
-from ....results.result import Result
+from ....catalog.model import GroupedChange, GroupedTable, Table
+from ....errors import Error, OperationalError
+from ....shards.names import user_table
 from ....sql.classify import StatementKind
+from ....sql.constraints import is_of_table
 from ....sql.declared_types import as_duckdb
+from ....sql.names import name_at, object_name
 from ....sql.sequences import in_groups
 from ....sql.statement import Statement
 from ....storage import interruption
+from ....types import quote_identifier
 from ...context import Context
-from ...defining.alter import with_columns
-from ...defining.declaring import with_declared
-from ...defining.kept_keys import with_column_renamed, with_table_renamed
-from ...defining.sequences import with_owner_renamed
-from ...defining.triggers import following_triggers
+from ...defining.added_unique import item_added
+from ...defining.alter import action_of, keeps_type
+from ...defining.altered_keys import altered_keys
 from ..connections.sessions import GroupSessions, sessions_of
-from .alterations import check, renamed_column, renamed_table, undoing
+from .macros import is_macro_change, update_macro
 from .replacing import finish_replacement, renaming
-from .showing import made_by, shape_in
+from .showing import made_by, refresh
 from .tables import sweep
-from .taking_part import defining_in
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
@@ -50,28 +46,46 @@ _WAIT_S = 10.0
 _STEP_S = 0.02
 
 
-def alter(context: Context, statement: Statement, table: GroupedTable) -> Result:
-    """Run a statement that changes the definition of one table. Raises errors.Error."""
-    check(context, table, statement)
-    gateway, sessions = context.gateway, sessions_of(context)
-    in_transaction = context.connections.transactions.explicit is not None
-    with defining_in(context, statement, table.groups), following_triggers(gateway, statement):
-        _finish_all(gateway, sessions)
-        one = gateway.catalog.grouped.get(table.table.key, table)
-        for group in one.groups:
-            sessions.open(group)
-        if not one.made_by:
-            one = replace(one, made_by=made_by(sessions, one.groups[0], one.table))
-        change = GroupedChange(statement.text, undoing(one, statement))
-        noted = replace(one, change=change)
-        gateway.catalogs.publish(gateway.catalog.with_grouped(noted))
-        if in_transaction:  # Its end takes back what some groups have done, if another refuses.
-            for group in sorted(set(one.groups)):
-                sessions.execute(group, in_groups(change.sql)).close()
-            _conclude(gateway, sessions, noted, change)
-        else:
-            _finish(gateway, sessions, noted, is_new=True)
-    return Result((), _tag(statement))
+def alter(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, sql: str) -> None:
+    """Steps 2 to 4. The caller holds the write lock. Raises errors.Error."""
+    pending = replace(one, change=GroupedChange(sql, _inverse(one.table, sql)))
+    record(gateway, [pending])
+    if gateway.catalog.uncommitted is not None:  # If one group refuses, ROLLBACK undoes the others.
+        for group in sorted(set(one.groups)):
+            sessions.execute(group, in_groups(sql)).close()
+        refresh(gateway, sessions, pending)
+    elif (refusal := _finish(gateway, sessions, pending, is_new=True)) is not None:
+        raise refusal
+
+
+def record(gateway: Gateway, tables: Iterable[GroupedTable]) -> None:
+    """Save the pending changes of these tables. No plan depends on them, so the catalog keeps its version."""
+    grouped = {**gateway.catalog.grouped, **{one.table.key: one for one in tables}}
+    gateway.catalogs.publish(replace(gateway.catalog, grouped=grouped))
+
+
+def needs_transaction(table: Table, sql: str) -> bool:
+    """Whether an ALTER TABLE changes a type or a constraint. No statement would undo that exactly."""
+    action = action_of(sql)
+    if item := item_added(action):
+        return is_of_table(item) or any(one.upper == "CHECK" for one in item)
+    is_retyped = altered_keys(table, sql, action)[1].retyped and not keeps_type(
+        table, action_of(as_duckdb(sql)[0])
+    )
+    return bool(is_retyped) or [one.upper for one in action[1:2]] == ["CONSTRAINT"]
+
+
+def _inverse(table: Table, sql: str) -> str:
+    """The statement that undoes DDL; empty if rows cannot violate that, or if it `needs_transaction`."""
+    if Statement(sql).kind is StatementKind.CREATE_INDEX:
+        name = quote_identifier(object_name(sql, "INDEX")[-1])
+        return f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{name}"
+    action = action_of(sql)
+    if (item := item_added(action)) and not is_of_table(item) and (column := name_at(item, 0)):
+        return f"ALTER TABLE {user_table(table)} DROP COLUMN IF EXISTS {'.'.join(map(quote_identifier, column[0]))}"
+    if [one.upper for one in action[1:][-3:]] == ["SET", "NOT", "NULL"]:
+        return f"ALTER TABLE {user_table(table)} ALTER {action[-4].text} DROP NOT NULL"
+    return ""
 
 
 def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
@@ -107,87 +121,61 @@ def finish(context: Context) -> None:
         return  # Its transaction may be one that waits for the caller to end it.
     if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
         with context.connections.transactions.defining(temporary=False), gateway.write_lock:
-            _finish_all(gateway, sessions_of(context))
+            finish_all(gateway, sessions_of(context))
 
 
-def _finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
+def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
+    """As `finish`, for a caller that holds the write lock."""
     if gateway.catalog.strays:
         sweep(gateway, sessions)
-    for one in list(gateway.catalog.grouped.values()):
-        if one.change is not None:
-            with suppress(_RefusedError):
-                _finish(gateway, sessions, one, is_new=False)
+    for key in list(gateway.catalog.grouped):
+        _finish(gateway, sessions, gateway.catalog.grouped[key], is_new=False)
 
 
-class _RefusedError(Exception):
-    """A group has refused a change that another statement began: all is as before."""
-
-
-def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_new: bool) -> None:
-    """Go on from step 3. is_new: no group has made the change yet. Raises errors.Error, _RefusedError if not new."""
-    groups, change = sorted(set(one.groups)), one.change
+def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_new: bool) -> Error | None:
+    """Continue at step 3. Returns a group's refusal, after undoing the change. is_new: no group has it yet."""
+    change = one.change
     if change is None:
-        return
+        return None
     if change == renaming(one.table):
         finish_replacement(gateway, sessions, one)
-        return
-    refused: Error | None = None
-    if not change.is_undone:
-        for group in groups:
+    elif is_macro_change(change):
+        update_macro(gateway, sessions, one, change)
+    elif change.is_undone:
+        _undo(gateway, sessions, one, change)
+    else:
+        for number, group in enumerate(sorted(set(one.groups))):
             try:
                 if is_new or not _has_changed(sessions, group, one):
                     sessions.execute(group, in_groups(change.sql)).close()
             except Error as error:
-                if _is_lost(error):
+                if _is_lost(error) or (number and not change.undoing):
                     raise _unfinished(group, error) from None
-                refused = error
-                break
-        else:
-            _conclude(gateway, sessions, one, change)
-            return
-    _undo(gateway, sessions, one, change)
-    if refused is not None and is_new:
-        raise refused
-    raise _RefusedError
+                _undo(gateway, sessions, one, change)
+                return error
+        refresh(gateway, sessions, one)
+    return None
 
 
 def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange) -> None:
-    """Take a change back where a group has made it."""
+    """Undo a change in the groups that have applied it."""
     for group in sorted(set(one.groups)):
         try:
             if _has_changed(sessions, group, one):
                 if not change.is_undone:
                     change = replace(change, is_undone=True)
-                    gateway.catalogs.publish(gateway.catalog.with_grouped(replace(one, change=change)))
+                    record(gateway, [replace(one, change=change)])
                 sessions.execute(group, change.undoing).close()
         except Error as error:
             raise _unfinished(group, error) from None
-    before = replace(one, change=None)
-    gateway.catalogs.publish(gateway.catalog.with_grouped(before))
-    gateway.views.show_over_groups([before])  # It may not have known what it was made by.
-
-
-def _conclude(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange) -> None:
-    """Step 4. Raises errors.Error."""
-    _, declared = as_duckdb(change.sql)
-    renamed = renamed_column(change.sql)
-    table = replace(one.table, name=renamed_table(change.sql) or one.table.name)
-    group = one.groups[0]
-    columns, primary_key = shape_in(sessions, group, table)
-    columns = with_declared(columns, table.columns, declared, renamed)
-    table = replace(with_columns(table, columns, primary_key, renamed), version=gateway.catalog.version + 1)
-    after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)
-    catalog = gateway.catalog.without_grouped(one).with_grouped(after)
-    if renamed is not None:
-        catalog = with_column_renamed(catalog, table, *renamed)
-    gateway.views.publish(with_owner_renamed(with_table_renamed(catalog, one.table, table), one.table, table))
-    if table.key != one.table.key:
-        gateway.views.hide_over_groups(one)
+    record(gateway, [replace(one, change=None)])
 
 
 def _has_changed(sessions: GroupSessions, group: str, one: GroupedTable) -> bool:
-    """Whether the definition that a group has of a table is not that of before the change."""
-    return made_by(sessions, group, one.table) != one.made_by
+    """Whether a group's definition of a table differs from the catalog's. A COMMENT can simply be repeated."""
+    return any(
+        not sql.startswith("COMMENT") for sql in {*made_by(sessions, group, one.table)} ^ {*one.made_by}
+    )
 
 
 def _is_lost(error: Error) -> bool:
@@ -213,19 +201,3 @@ def _changing(one: GroupedTable) -> OperationalError:
         hint="Retry when all groups are reachable. SHOW GROUPS shows their state.",
         retryable=True,
     )
-
-
-def _tag(statement: Statement) -> str:
-    match statement.kind:
-        case StatementKind.ALTER:
-            return "ALTER TABLE"
-        case StatementKind.CREATE_INDEX:
-            return "CREATE INDEX"
-        case StatementKind.COMMENT:
-            return "COMMENT"
-        case StatementKind.DROP:
-            return "DROP INDEX"
-        case _:
-            raise NotSupportedError(
-                f"{statement.kind.value.upper()} is not supported for a distributed table"
-            )

@@ -19,12 +19,12 @@ from ....sql.lexer import significant
 from ....sql.statement import Statement
 from ....sql.triggers import trigger_and_table
 from ...defining.added_unique import item_added
+from ...defining.alter import action_of
 from ...defining.definitions import changing_definitions
 from ...defining.foreign_keys import keys_to
 from ...defining.unique_keys import is_kept, is_kept_index
 from ..connections.sessions import sessions_of
 from ..names.naming import find, named
-from .alterations import behind_name
 from .taking_part import take_part
 
 if TYPE_CHECKING:
@@ -61,7 +61,7 @@ def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
 def _adds_unique(table: Table, statement: Statement) -> bool:
     """Whether it adds a unique key that no group could enforce alone."""
     if statement.kind is not StatementKind.CREATE_INDEX:
-        item = item_added(behind_name(statement.text))
+        item = item_added(action_of(statement.text))
         return item is not None and any(is_kept(table, clause) for clause in unique_keys_in(item))
     lexemes = significant(statement.text)
     clause = index_clause(statement.text, lexemes)

@@ -17,7 +17,7 @@ from ....errors import Error, OperationalError
 from ....types import quote_identifier
 from ...defining.over_groups import aside_name
 from ..connections.sessions import GroupSessions
-from .showing import made_by
+from .showing import made_by, refresh
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
@@ -39,8 +39,7 @@ def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTa
             if made_by(sessions, group, replace(table, name=aside_name(table))):
                 sessions.execute(group, f"DROP TABLE IF EXISTS {target}").close()
                 sessions.execute(group, renaming(table).sql).close()
-        after = replace(one, made_by=made_by(sessions, one.groups[0], table), change=None)
-        gateway.catalogs.publish(gateway.catalog.with_grouped(after))
+        refresh(gateway, sessions, one)
     except Error as error:
         if gateway.catalog.uncommitted is not None:
             raise  # Nothing is decided before its transaction commits.
@@ -52,4 +51,3 @@ def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTa
             hint="The switch completes when they are reachable. Until then, statements on the table wait.",
             outcome_known=False,
         ) from None
-    gateway.views.show_over_groups([after])

@@ -1,14 +1,26 @@
-"""What a group tells of a table, so that this database can show it as one of its own."""
+"""Copies the definition that the groups have of a distributed table into the catalog."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ....participants.markers import REQUEST
+from ....participants.requests import decoded, encoded
+from ....shards.definitions import constraints_of
+from ....sql.declared_types import as_duckdb
 from ....sql.sequences import from_groups
 from ....types import Column, quote_identifier, quote_string
+from ...defining.alter import action_of, renamed_column, renamed_table, with_columns
+from ...defining.constraint_names import some_names
+from ...defining.declaring import with_declared
+from ...defining.kept_keys import with_column_renamed, with_table_renamed
+from ...defining.sequences import with_owner_renamed
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.model import GroupedTable, Table
+    from ....gateway.gateway import Gateway
     from ..connections.sessions import GroupSessions
 
 # Not as a row comparison: DuckDB cannot push one into duckdb_columns(), which then binds all its built-in views.
@@ -18,6 +30,7 @@ _MADE_BY = f"""
     UNION ALL SELECT 2, index_name, sql FROM duckdb_indexes() {_OF_TABLE}
     UNION ALL SELECT 3, NULL, comment FROM duckdb_tables() {_OF_TABLE} AND comment IS NOT NULL
     UNION ALL SELECT 4, column_name, comment FROM duckdb_columns() {_OF_TABLE} AND comment IS NOT NULL
+    UNION ALL SELECT 5, index_name, comment FROM duckdb_indexes() {_OF_TABLE} AND comment IS NOT NULL
     ORDER BY part ASC, name ASC
 """
 
@@ -32,16 +45,46 @@ def made_by(sessions: GroupSessions, group: str, table: Table) -> tuple[str, ...
             text = f"COMMENT ON TABLE {target} IS {quote_string(text)}"
         elif part == 4:
             text = f"COMMENT ON COLUMN {target}.{quote_identifier(name)} IS {quote_string(text)}"
+        elif part == 5:
+            index = f"{quote_identifier(table.schema)}.{quote_identifier(name)}"
+            text = f"COMMENT ON INDEX {index} IS {quote_string(text)}"
         statements.append(from_groups(str(text)))
     return tuple(statements)
 
 
-def shape_in(sessions: GroupSessions, group: str, table: Table) -> tuple[tuple[Column, ...], tuple[str, ...]]:
-    """The columns and the primary key that a table has in a group. Raises errors.Error."""
-    described = sessions.execute(
-        group, f"DESCRIBE {'.'.join(map(quote_identifier, (table.schema, table.name)))}"
-    )
-    columns = tuple(Column(str(row[0]), str(row[1])) for row in described.fetchall())
-    query = f"SELECT constraint_column_names FROM duckdb_constraints() {_OF_TABLE} AND constraint_type = 'PRIMARY KEY'"
-    keys = sessions.execute(group, query, [table.schema, table.name]).fetchall()
-    return columns, tuple(keys[0][0]) if keys else ()
+def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> GroupedTable:
+    """Update a table in the catalog from its first group. Its pending change, if any, must be in all groups.
+
+    The caller holds the write lock. Raises errors.Error.
+    """
+    sql, group = "" if one.change is None else one.change.sql, one.groups[0]
+    action = action_of(sql)
+    renamed, table = renamed_column(action), replace(one.table, name=renamed_table(action) or one.table.name)
+    ((answer,),) = sessions.execute(
+        group, REQUEST, [encoded("definition", table.key)], is_harmless=True
+    ).fetchall()
+    types, primary_key, names = decoded(answer)[0]
+    columns = with_declared([Column(*pair) for pair in types], table.columns, as_duckdb(sql)[1], renamed)
+    table = with_columns(table, columns, tuple(primary_key), renamed)
+    after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)
+    if after != one:
+        catalog = gateway.catalog.without_grouped(one).with_grouped(after).with_table(table)
+        if renamed is not None:
+            catalog = with_column_renamed(catalog, table, *renamed)
+        gateway.views.publish(
+            with_owner_renamed(with_table_renamed(catalog, one.table, table), one.table, table)
+        )
+    if table.key != one.table.key:
+        gateway.views.hide_over_groups(one)
+    if names or table.constraint_names:
+        _name_constraints(gateway, gateway.catalog.table_of(table.key), names)
+    return gateway.catalog.grouped[table.key]
+
+
+def _name_constraints(gateway: Gateway, table: Table, named: Sequence[tuple[str, str]]) -> None:
+    """named: names with their constraints' texts, since the empty table here may list these in another order."""
+    by_text = {text: iter([name for name, same in named if same == text]) for _, text in named}
+    constraints = constraints_of(gateway.instance, table)
+    names = some_names(next(by_text.get(one.text, iter(())), "") for one in constraints)
+    if names != table.constraint_names:
+        gateway.views.publish(gateway.catalog.with_table(replace(table, constraint_names=names)))

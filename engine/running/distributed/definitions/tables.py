@@ -1,4 +1,4 @@
-"""CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2), and DROP TABLE: a table whose shards are groups.
+"""CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2): a table whose shards are groups.
 
 Each group gets a table of that name, sharded there by the same key over the shards of the group.
 What a group may have while the catalog does not name it is noted before it is made, and before it is dropped
@@ -6,18 +6,20 @@ What a group may have while the catalog does not name it is noted before it is m
 no transaction: each group commits its own, in a table that nobody sees.
 Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
 stays as it is.
-Leaves to others: which groups those are (`placing.py`), columns, keys and the strategy (`defining/shape.py`), a
+Leaves to others: which groups those are (`placing.py`), columns, keys and the strategy (`defining/tables.py`), a
 query that reads tables over groups (`queries/feeding.py`), taking the name of one (`replacing.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from math import ceil
 from typing import TYPE_CHECKING
 
+from ....catalog.definition import Shape
 from ....catalog.grouped import placed
 from ....catalog.model import GroupedTable, Stray, Table, TableState
 from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
@@ -25,36 +27,30 @@ from ....gateway.composed import at_position, numbered_from, shown_as
 from ....participants.lookup import participant_of
 from ....results.result import Result
 from ....sharding import Strategy
-from ....sql.clauses import CreateTable, parse_create_table
-from ....sql.constraints import without_timing
+from ....shards.names import user_table
+from ....sql.clauses import CreateTable, ShardClause, parse_create_table
 from ....sql.declared_types import as_duckdb
 from ....sql.fingerprint import number_parameters
-from ....sql.lexer import significant
 from ....sql.sequences import in_groups
-from ....sql.several import dropped_names
 from ....sql.statement import Statement
 from ....storage import interruption
 from ....system_tables.filling import fill_system_tables
 from ....types import Parameters, quote_identifier
 from ...context import Context
-from ...defining.declaring import copied_columns, with_declared
 from ...defining.definitions import define
-from ...defining.foreign_keys import check_is_not_parent
-from ...defining.kept_keys import with_declared_keys, without_keys, without_keys_to
-from ...defining.over_groups import aside_name, given_up, is_wanted
-from ...defining.shape import column_list, shape_of, strategy_of
-from ...defining.tables import created
+from ...defining.over_groups import aside_name, given_up
+from ...defining.tables import Creation, created, is_wanted, planned
 from ...defining.tables import sweep as sweep_shards
 from ...defining.triggers import following_triggers
 from ...dml.job import Load
 from ...dml.load import load
 from ..connections.asking import DECISIONS
 from ..connections.sessions import GroupSessions, sessions_of
-from ..names.naming import find
 from ..names.own_types import written_out
+from .macros import share_macros
 from .placing import groups_for, parts_in
 from .replacing import finish_replacement, renaming
-from .showing import made_by
+from .showing import made_by, refresh
 from .taking_part import defining_in, take_part
 
 if TYPE_CHECKING:
@@ -80,19 +76,18 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
         existing = None if made.temporary else gateway.find_grouped(made.name)
         replaced = () if existing is None else existing.groups
         if groups:
-            is_pinned = made.clause.is_placed
-            made = replace(made, clause=replace(made.clause, groups=groups))
-            _check(made)
+            _check(made, groups)
             fill_system_tables(gateway, sql)
             with (
                 defining_in(context, statement, (*groups, *replaced)),
                 following_triggers(gateway, statement),
             ):
                 # Another session may have taken the name while this one waited.
+                if not is_wanted(gateway, made):
+                    return created(None)
+                creation = Creation(gateway, context.connections, made, parameters)
                 return created(
-                    _create(context, made, declared, parameters, is_pinned=is_pinned)
-                    if is_wanted(gateway, made)
-                    else None
+                    _create(context, *planned(creation, declared, partial(_in_parts, groups)), groups)
                 )
     if replaced:
         take_part(context, replaced)
@@ -104,8 +99,8 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
     return result
 
 
-def _check(made: CreateTable) -> None:
-    groups, position = made.clause.groups, made.clause.position
+def _check(made: CreateTable, groups: Sequence[str]) -> None:
+    position = made.clause.position
     if len(set(groups)) < len(groups):
         raise ProgrammingError(
             "replication group specified more than once", sqlstate="42701", position=position
@@ -123,53 +118,30 @@ def _check(made: CreateTable) -> None:
         )
 
 
-def _create(
-    context: Context,
-    made: CreateTable,
-    declared: Mapping[str, str],
-    parameters: Parameters,
-    *,
-    is_pinned: bool,
-) -> int | None:
-    """Make the table, and fill it if there is a query: the number of rows then. declared: see `with_declared`."""
-    gateway, groups = context.gateway, made.clause.groups
-    schema, name = gateway.schema_and_name(made.name)
-    if (here := gateway.catalog.listed_table(schema, name)) is not None:
-        check_is_not_parent(gateway, [here])
-    made, clauses = without_keys(made)
-    shape = shape_of(
-        context.connections, replace(made, columns_sql=without_timing(made.columns_sql)), parameters
-    )
-    shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
-    made = replace(made, clause=replace(made.clause, shards=_count(made, has_key=bool(shape.primary_key))))
-    strategy = strategy_of(gateway, context.connections.gateway, made, replace(shape, keys=()))
+def _create(context: Context, creation: Creation, table: Table, groups: tuple[str, ...]) -> int | None:
+    """Create the table, and fill it if there is a query: the number of rows then."""
+    gateway, made, strategy = context.gateway, creation.create, table.strategy
     if strategy.kind != "reference" and strategy.shard_count < len(groups):
         raise ProgrammingError(
             f"the clause defines {strategy.shard_count} shards, too few for {len(groups)} replication groups",
             sqlstate="42P17",
             position=made.clause.position,
         )
-    table = Table(
-        schema,
-        name,
-        with_declared(shape.columns, copied_columns(gateway, made.query), declared),
-        shape.primary_key,
-        strategy,
-        (),
-        TableState.CREATING,
-        gateway.catalog.version + 1,
-        is_pinned=is_pinned,
-    )
-    table, columns = with_declared_keys(gateway, table, made.columns_sql, shape.keys, clauses)
-    table = replace(table, state=TableState.READY)
     places = groups
     if strategy.kind != "reference":
         beside = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
-        others = () if is_pinned else gateway.catalog.grouped.values()
+        others = () if table.is_pinned else gateway.catalog.grouped.values()
         places = parts_in(strategy, groups, others if beside is None else [beside])
-    columns = columns if made.query is None else column_list(shape.columns, shape.collations)
-    definition = f"{in_groups(written_out(gateway, columns, is_columns=True))} {_within(strategy, shards)}"
-    return _build(context, GroupedTable(table, places), definition, made, parameters)
+    shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
+    definition = (
+        f"{in_groups(written_out(gateway, made.columns_sql, is_columns=True))} {_within(strategy, shards)}"
+    )
+    if made.clause.replication:
+        definition += f" REPLICATION {made.clause.replication}"
+    share_macros(context, groups, f"CREATE TABLE t {made.columns_sql}")
+    version = gateway.catalog.version + 1
+    table = replace(table, placements=(), state=TableState.READY, version=version, replication="")
+    return _build(context, GroupedTable(table, places), definition, made, creation.parameters)
 
 
 def _build(
@@ -183,7 +155,7 @@ def _build(
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
         with shown_as(there.name, table.name):
-            for group in made.clause.groups:
+            for group in dict.fromkeys(one.groups):
                 _make_in(sessions, group, there, definition)
             count = _fill(context, replace(one, table=there), made, parameters)
         if replaces:
@@ -191,16 +163,18 @@ def _build(
         else:
             one = replace(one, made_by=made_by(sessions, one.groups[0], table))
     except Error:
-        with interruption.undisturbed():
+        with interruption.undisturbed(), suppress(Error):
             sweep(gateway, sessions)
         raise
     # Nothing is swept if this fails: the catalog may have been saved all the same.
     _name(gateway, sessions, one, new)
+    if table.constraint_names:
+        refresh(gateway, sessions, gateway.catalog.grouped[table.key])
     return count
 
 
 def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str) -> None:
-    target = ".".join(map(quote_identifier, (table.schema, table.name)))
+    target = user_table(table)
     for sql in (
         DECISIONS,
         f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}",
@@ -256,60 +230,21 @@ def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: se
         sweep(gateway, sessions)
 
 
-def drop(context: Context, statement: Statement, found: Sequence[GroupedTable]) -> Result:
-    """DROP TABLE, which may name others as well, and what DROP SCHEMA takes along. Raises errors.Error."""
-    cascade = significant(statement.text)[-1].upper == "CASCADE"
-    if statement.object_kind == "TABLE":
-        others = [name for name in dropped_names(statement.text) or () if find(context, name) is None]
-        if others:  # They go first, since there may be none of that name.
-            listed = ", ".join(".".join(map(quote_identifier, name)) for name in others)
-            named = [table for name in others if (table := context.gateway.find_table(name)) is not None]
-            with context.gateway.write_lock:
-                check_is_not_parent(context.gateway, [*named, *(one.table for one in found)], cascade=cascade)
-            has_children = any(
-                key.parent_key == table.key
-                for one in found
-                for key in one.table.foreign_keys
-                for table in named
-            )
-            behind = " CASCADE" * (cascade or has_children)
-            context.run(f"DROP TABLE {'IF EXISTS ' * statement.if_exists}{listed}{behind}").close()
-    gateway, sessions = context.gateway, sessions_of(context)
-    with (
-        defining_in(context, statement, (group for one in found for group in one.groups)),
-        following_triggers(gateway, statement),
-    ):
-        check_is_not_parent(gateway, [one.table for one in found], cascade=cascade)
-        for group in sorted({group for one in found for group in one.groups}):
-            sessions.open(group)  # Nothing is dropped while one of them cannot be reached.
-        catalog = without_keys_to(gateway.catalog, (one.table for one in found))
-        for one in found:
-            catalog = given_up(catalog, catalog.grouped.get(one.table.key, one))
-        # A table that has come from the home database may own some.
-        names = {one.table.key for one in found}
-        owned = [sequence for sequence in catalog.sequences if sequence.owner in names]
-        for sequence in owned:
-            catalog = catalog.without_sequence(sequence.schema, sequence.name)
-        gateway.views.publish(catalog)
-        for sequence in owned:
-            gateway.sequences.hide(sequence)
-        for one in found:
-            gateway.views.hide_over_groups(one)
-        sweep(gateway, sessions)
-    return Result((), f"DROP {statement.object_kind}")
-
-
 def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
     """Have groups drop what the catalog does not name. What cannot be reached does so another time."""
     sessions.planned.forget()  # The statement may have read what it drops.
     left = set(gateway.catalog.strays)
     for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
+        if gateway.catalog.uncommitted is not None and stray.group not in sessions.changed:
+            continue  # ROLLBACK could not bring it back there.
         target = ".".join(map(quote_identifier, (stray.schema, stray.name)))
         try:
             sessions.execute(stray.group, f"DROP TABLE IF EXISTS {target}").close()
-        except QueryCanceledError:
-            break
         except Error as error:
+            if stray.group in sessions.begun:
+                raise  # The transaction has failed there.
+            if isinstance(error, QueryCanceledError):
+                break
             if error.sqlstate != "42704":  # The group itself is gone.
                 continue
         left.discard(stray)
@@ -318,13 +253,12 @@ def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
             gateway.catalogs.publish(gateway.catalog.with_strays(left))
 
 
-def _count(made: CreateTable, *, has_key: bool) -> int | None:
-    """How many parts the rows fall into; None where bounds, entries or another table say it."""
-    kind, count = made.clause.kind, len(made.clause.groups)
-    if kind in ("range", "directory", "reference") or made.clause.colocate_with is not None:
-        return None
-    is_hashed = kind in ("hash", "consistent hash") or (kind is None and has_key)
-    return count * PARTS if is_hashed else count
+def _in_parts(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> ShardClause:
+    """The clause that divides the rows into parts for these groups."""
+    if clause.kind in ("range", "directory", "reference") or clause.colocate_with is not None:
+        return replace(clause, groups=groups, shards=None)
+    is_hashed = clause.kind in ("hash", "consistent hash") or (clause.kind is None and shape.primary_key)
+    return replace(clause, groups=groups, shards=len(groups) * (PARTS if is_hashed else 1))
 
 
 def _within(strategy: Strategy, shards: int | None) -> str:

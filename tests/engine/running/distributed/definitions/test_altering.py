@@ -12,9 +12,11 @@ import pytest
 from duckraft.engine.catalog.catalogs import Catalogs
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
-from duckraft.engine.running.distributed.connections.sessions import GroupSessions
+from duckraft.engine.groups.steps import HOME
+from duckraft.engine.running.distributed.connections.sessions import GroupSessions, sessions_of
 from duckraft.engine.running.distributed.definitions import altering
 from duckraft.engine.running.distributed.definitions.altering import finish
+from duckraft.engine.running.distributed.transactions.committing import settle_group
 from duckraft.engine.session import Session
 
 pytestmark = pytest.mark.slow
@@ -52,6 +54,7 @@ def lost_after(steps: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 def lose_at_each_step(sql: str, home: Database, monkeypatch: pytest.MonkeyPatch) -> Iterator[int]:
     """Run a statement that is lost after its first step, its second, and so on, until it gets through."""
+    home.gateway.shard_files.ensure([])  # Only a restart would attach a shard whose creation was cut off.
     for steps in count(1):
         with home.session() as session, lost_after(steps, monkeypatch):
             try:
@@ -66,6 +69,8 @@ def lose_at_each_step(sql: str, home: Database, monkeypatch: pytest.MonkeyPatch)
             home.gateway.catalog.grouped.values()
         )  # As a node that starts again.
         with home.session() as other:
+            for group in (*home.gateway.groups.names(), HOME):
+                settle_group(sessions_of(other.context), group, 0)
             finish(other.context)
         yield steps
 
@@ -175,7 +180,7 @@ def test_several_tables_and_schemas_are_dropped_at_once(
     session.execute("CREATE TABLE here (a INTEGER)")
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.u (a INTEGER) ON GROUPS (east, west)")
-    with pytest.raises(Error, match="contains table"):
+    with pytest.raises(Error, match="entries that depend on it"):
         session.execute("DROP SCHEMA s")
     session.execute("DROP SCHEMA s CASCADE")
     session.execute("DROP TABLE IF EXISTS t, here, never")
