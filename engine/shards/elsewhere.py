@@ -3,7 +3,7 @@
 DuckDB lists and describes the empty one as the user's table, with its keys, defaults and indexes. The view reads it,
 so that the bound plan of a query shows which distributed tables that reads.
 Promises: who reads the view gets an error, not a table without rows.
-Leaves to others: what the statements are that make the table (`running/distributed/definitions/showing.py`).
+Leaves to others: what the statements are that make the table (`running/distributed/definitions/catalog_sync.py`).
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from duckraft.engine.gateway.access_control import EMBEDDED
 from duckraft.engine.gateway.groups import GroupState
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.context import Context
-from duckraft.engine.running.distributed.definitions import placing
+from duckraft.engine.running.distributed.definitions import placement
 from duckraft.engine.sql.clauses import CreateTable
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.node.groups.settling import Settling
@@ -90,8 +90,8 @@ def _links(number: int) -> Links:
 
 
 def groups_for_every_table(context: Context, made: CreateTable) -> tuple[str, ...]:
-    """Replaces `placing.groups_for`: with linked groups, a CREATE TABLE without a placement gets ON GROUPS (all)."""
+    """Replaces `placement.groups_for`: with linked groups, a CREATE TABLE without a placement gets ON GROUPS (all)."""
     groups, clause = context.gateway.groups, made.clause
     if not isinstance(groups, LinkedGroups) or made.temporary or clause.is_placed or clause.colocate_with:
-        return placing.groups_for(context, made)
-    return tuple(groups.names()[: placing._shards(clause)])
+        return placement.groups_for(context, made)
+    return tuple(groups.names()[: placement._shards(clause)])

@@ -42,6 +42,7 @@ from .added_unique import added_unique
 from .altered_keys import AlteredKeys, alter_constraint, altered_keys
 from .constraint_names import names_after
 from .declaring import with_declared
+from .distributed_tables import alter_in_groups
 from .filled import filled_column
 from .foreign_keys import keys_to
 from .indexed import change_indexed
@@ -49,7 +50,6 @@ from .indexes import drop_index
 from .kept_keys import with_column_renamed, with_table_renamed
 from .keying import add_primary_key
 from .objects import run_and_publish
-from .over_groups import alter_in_groups
 from .rebuilt import rebuilt
 from .replicating import set_mode
 from .sequences import alter_sequence, with_owner_renamed

@@ -38,11 +38,11 @@ from ...sql.words import Words
 from ...types import quote_identifier
 from ..context import Context
 from .added_unique import item_added
+from .distributed_tables import alter_in_groups
 from .foreign_keys import keys_to, without_keys_on
 from .indexed import change_indexed
 from .indexes import drop_unique_index
 from .kept_keys import check_types, with_keys
-from .over_groups import alter_in_groups
 from .shard_changes import Writers
 from .unique_keys import free_name, is_kept, with_constraints, without_key
 

@@ -17,8 +17,8 @@ from ...sql.names import name_at
 from ...storage import duck
 from ...types import quote_identifier
 from ..context import Context
+from .distributed_tables import alter_in_groups, with_index
 from .objects import run_and_publish
-from .over_groups import alter_in_groups, with_index
 from .shard_changes import change_shards
 
 _KINDS = {"FUNCTION": "MACRO"}

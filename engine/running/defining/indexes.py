@@ -27,8 +27,8 @@ from ...sql.several import dropped_names
 from ...storage import duck
 from ...types import quote_identifier
 from ..context import Context
+from .distributed_tables import alter_in_groups, with_index
 from .foreign_keys import without_keys_on
-from .over_groups import alter_in_groups, with_index
 from .shard_changes import change_shards
 from .unique_keys import check_index, free_name, is_kept_index, key_of_index
 

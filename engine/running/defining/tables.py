@@ -46,9 +46,9 @@ from ..dml.load import load
 from ..reading.memory import room_for
 from .constraint_names import some_names
 from .declaring import copied_columns, with_declared
+from .distributed_tables import given_up
 from .foreign_keys import check_is_not_parent
 from .kept_keys import with_declared_keys, without_keys, without_keys_to
-from .over_groups import given_up
 from .replicating import checked_mode
 from .shape import can_place_rows, column_list, shape_of, strategy_of
 

@@ -34,7 +34,7 @@ from ..transactions import own_transaction
 from .connections.home import is_primary
 from .connections.outdated import MovedPlanError, OutdatedPlanError
 from .connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
-from .definitions import altering
+from .definitions import schema_changes
 from .definitions.fence import fenced, fenced_tables
 from .definitions.group_ddl import DistributedDdl, affected_tables
 from .explaining import explain
@@ -92,7 +92,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
         return None
     context.connections.transactions.check_usable()
     statement = statement.in_words(written_out(context.gateway, statement.text))
-    found, sessions = altering.settled(context, found), sessions_of(context)
+    found, sessions = schema_changes.settled(context, found), sessions_of(context)
     sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
         for group in sorted(set(found[0].groups)):
@@ -128,7 +128,7 @@ def _write(
         return _run_in_block(context, statement, parameters)
     if transactions.explicit is not None and is_primary(context):
         transactions.lock_catalog()  # DDL waits for the transaction, as on one server.
-    found = altering.settled(context, list(footprint.distributed))
+    found = schema_changes.settled(context, list(footprint.distributed))
     if context.gateway.catalog.version != transactions.definitions.admitted_version:
         raise MovedError  # The footprint may be another one by now.
     sessions.planned.add(found, writes=True)
@@ -235,7 +235,7 @@ def _run_ddl(
     sessions_of(context).planned.forget()
     steps = drawn_column(context, statement) if statement.kind is StatementKind.ALTER else None
     if context.connections.transactions.explicit is None and (
-        ruled or steps or altering.needs_transaction(found[0].table, statement.text)
+        ruled or steps or schema_changes.needs_transaction(found[0].table, statement.text)
     ):
         if steps is None:
             ddl.check(context, statement, parameters)

@@ -22,7 +22,7 @@ from ..forwarding.destination import DEFINITIONS
 from .connections.home import is_primary
 from .definitions.fence import fenced_tables
 from .definitions.group_ddl import affected_tables
-from .definitions.placing import groups_for
+from .definitions.placement import groups_for
 from .footprint import DML, Footprint, footprint_of
 from .names.naming import EXPLAINS, explained, find, named
 from .remote import attach

@@ -19,7 +19,7 @@ from ...sharding.consistent import MAX_SHARDS
 from ...sql.clauses import CreateTable, ShardClause
 from ...sql.constraints import indexed_columns
 from ..defining import shape
-from ..distributed.definitions.placing import groups_for, parts_in
+from ..distributed.definitions.placement import groups_for, parts_in
 from ..distributed.definitions.tables import PARTS
 from . import layouts, parts, planning
 

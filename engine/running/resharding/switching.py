@@ -19,7 +19,7 @@ from ...resharding import rules, steps
 from ...types import quote_identifier
 from ..distributed.connections.asking import carry_out
 from ..distributed.connections.sessions import sessions_of
-from ..distributed.definitions.showing import made_by
+from ..distributed.definitions.catalog_sync import made_by
 from . import layouts, planning, tasks
 from .site import shadows
 from .site.requests import Site

@@ -19,7 +19,7 @@ from ...sql.clauses import ShardClause
 from ...sql.resharding import Request, Verb
 from ...storage import duck
 from ...types import quote_identifier
-from ..distributed.definitions.placing import least_burdened, named_groups
+from ..distributed.definitions.placement import least_burdened, named_groups
 from . import clauses, layouts, parts
 
 if TYPE_CHECKING:

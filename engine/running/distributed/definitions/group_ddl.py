@@ -15,10 +15,10 @@ from ...switches import MovedError
 from ..connections.sessions import sessions_of
 from ..names.naming import named
 from ..names.own_types import written_out
-from . import altering
+from . import schema_changes
+from .catalog_sync import refresh
 from .fence import fenced_tables
 from .macros import check_macro, macro_change, share_macros, tables_calling, update_macro
-from .showing import refresh
 from .tables import sweep
 from .taking_part import defining_in
 
@@ -90,11 +90,13 @@ class DistributedDdl:
 
     def alter(self, table: Table, sql: str) -> None:
         gateway = self._gateway
-        altering.alter(gateway, self._sessions, gateway.catalog.grouped[table.key], written_out(gateway, sql))
+        schema_changes.alter(
+            gateway, self._sessions, gateway.catalog.grouped[table.key], written_out(gateway, sql)
+        )
 
     def _current_tables(self) -> list[GroupedTable]:
         """The affected tables, with no change pending. Raises MovedError if other DDL has come first and matters."""
-        altering.finish_all(self._gateway, self._sessions)
+        schema_changes.finish_all(self._gateway, self._sessions)
         tables = affected_tables(self._context, self._statement)
         lacks_fence = not self._is_fenced and fenced_tables(self._context, self._statement)
         if lacks_fence or not all(self._groups.issuperset(one.groups) for one in tables):
@@ -110,12 +112,12 @@ class DistributedDdl:
             share_macros(self._context, self._groups, sql)
         change, before = macro_change(schema, name), gateway.catalog.definitions
         pending = [replace(one, change=change) for one in tables]
-        altering.record(gateway, pending)
+        schema_changes.record(gateway, pending)
         try:
             yield
         finally:
             if gateway.catalog.definitions == before:
-                altering.record(gateway, tables)
+                schema_changes.record(gateway, tables)
                 pending = []
             failures = [update_macro(gateway, self._sessions, one, change) for one in pending]
         for failure in filter(None, failures):

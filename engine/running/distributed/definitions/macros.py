@@ -16,10 +16,10 @@ from ....sql.lexer import significant
 from ....sql.references import Sort, references
 from ....sql.target import find_target, name_of_target
 from ....types import quote_identifier
-from ...defining.over_groups import index_names
+from ...defining.distributed_tables import index_names
 from ..connections.sessions import GroupSessions, sessions_of
 from ..names.own_types import written_out
-from .showing import made_by, refresh
+from .catalog_sync import made_by, refresh
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway

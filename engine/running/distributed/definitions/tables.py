@@ -6,8 +6,8 @@ What a group may have while the catalog does not name it is noted before it is m
 no transaction: each group commits its own, in a table that nobody sees.
 Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
 stays as it is.
-Leaves to others: which groups those are (`placing.py`), columns, keys and the strategy (`defining/tables.py`), a
-query that reads tables over groups (`queries/feeding.py`), taking the name of one (`replacing.py`).
+Leaves to others: which groups those are (`placement.py`), columns, keys and the strategy (`defining/tables.py`), a
+query that reads tables over groups (`queries/feeding.py`), taking the name of one (`replacement.py`).
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from ....system_tables.filling import fill_system_tables
 from ....types import Parameters, quote_identifier
 from ...context import Context
 from ...defining.definitions import define
-from ...defining.over_groups import aside_name, given_up
+from ...defining.distributed_tables import aside_name, given_up
 from ...defining.tables import Creation, created, is_wanted, planned
 from ...defining.tables import sweep as sweep_shards
 from ...defining.triggers import following_triggers
@@ -47,10 +47,10 @@ from ...dml.load import load
 from ..connections.asking import DECISIONS
 from ..connections.sessions import GroupSessions, sessions_of
 from ..names.own_types import written_out
+from .catalog_sync import made_by, refresh
 from .macros import share_macros
-from .placing import groups_for, parts_in
-from .replacing import finish_replacement, renaming
-from .showing import made_by, refresh
+from .placement import groups_for, parts_in
+from .replacement import finish_replacement, renaming
 from .taking_part import defining_in, take_part
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.shards.definitions import constraints_of
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.defining.transactional.migration import run
-from tests.engine.running.distributed.definitions.test_altering import definitions
+from tests.engine.running.distributed.definitions.test_schema_changes import definitions
 
 pytestmark = pytest.mark.slow
 

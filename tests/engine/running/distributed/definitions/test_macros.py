@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.database import Database
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.defining.transactional.migration import run
-from tests.engine.running.distributed.definitions.test_altering import lose_at_each_step
+from tests.engine.running.distributed.definitions.test_schema_changes import lose_at_each_step
 from tests.engine.running.distributed.in_process import InProcess
 
 pytestmark = pytest.mark.slow

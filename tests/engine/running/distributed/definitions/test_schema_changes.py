@@ -14,8 +14,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
 from duckraft.engine.groups.steps import HOME
 from duckraft.engine.running.distributed.connections.sessions import GroupSessions, sessions_of
-from duckraft.engine.running.distributed.definitions import altering
-from duckraft.engine.running.distributed.definitions.altering import finish
+from duckraft.engine.running.distributed.definitions import schema_changes
+from duckraft.engine.running.distributed.definitions.schema_changes import finish
 from duckraft.engine.running.distributed.transactions.committing import settle_group
 from duckraft.engine.session import Session
 
@@ -129,7 +129,7 @@ def test_a_group_that_is_lost_gets_the_change_when_it_is_back(
             raise OperationalError("the connection is lost", sqlstate="08006", outcome_known=False)
         return execute(sessions, group, sql, *more, **named)
 
-    monkeypatch.setattr(altering, "_WAIT_S", 0.1)
+    monkeypatch.setattr(schema_changes, "_WAIT_S", 0.1)
     with monkeypatch.context() as patched:
         patched.setattr(GroupSessions, "execute", but_not_west)
         for sql in ("ALTER TABLE t DROP COLUMN s", "SELECT count(*) FROM t"):

@@ -13,7 +13,7 @@ from duckraft import Hash
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.sessions import Client
-from duckraft.engine.running.distributed.definitions import placing
+from duckraft.engine.running.distributed.definitions import placement
 from duckraft.engine.session import Session
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.running.distributed.in_process import InProcess
@@ -115,7 +115,7 @@ def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
 def test_few_shards_keep_away_from_groups_that_are_busy_or_silent(
     three: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(placing, "ask_groups", lambda *_: {"g2": [(0, 50_000)], "g3": [(0, 20)]})
+    monkeypatch.setattr(placement, "ask_groups", lambda *_: {"g2": [(0, 50_000)], "g3": [(0, 20)]})
     assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g3",)
     assert placed(three, "SHARD BY HASH (id) SHARDS 2") == ("g2", "g3")
 

@@ -2,7 +2,7 @@
 
 The groups have made and filled it under a name of its own (`aside_name`). Then the catalog names it in the place of the
 old one, with a change that is still to be made: from there on it is decided. Each group drops the old table and renames
-the new one. Who dies meanwhile leaves the note, and whoever comes next goes on, as with any change (`altering.py`).
+the new one. Who dies meanwhile leaves the note, and whoever comes next goes on, as with any change (`schema_changes.py`).
 Promises: statements wait until all groups have the new table by its name.
 Leaves to others: making and filling it (`tables.py`).
 """
@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 from ....catalog.model import GroupedChange, GroupedTable, Table
 from ....errors import Error, OperationalError
 from ....types import quote_identifier
-from ...defining.over_groups import aside_name
+from ...defining.distributed_tables import aside_name
 from ..connections.sessions import GroupSessions
-from .showing import made_by, refresh
+from .catalog_sync import made_by, refresh
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway

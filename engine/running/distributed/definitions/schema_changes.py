@@ -33,9 +33,9 @@ from ...defining.added_unique import item_added
 from ...defining.alter import action_of, keeps_type
 from ...defining.altered_keys import altered_keys
 from ..connections.sessions import GroupSessions, sessions_of
+from .catalog_sync import made_by, refresh
 from .macros import is_macro_change, update_macro
-from .replacing import finish_replacement, renaming
-from .showing import made_by, refresh
+from .replacement import finish_replacement, renaming
 from .tables import sweep
 
 if TYPE_CHECKING:
