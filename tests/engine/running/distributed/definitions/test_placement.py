@@ -13,7 +13,7 @@ from duckraft import Hash
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.sessions import Client
-from duckraft.engine.running.distributed.definitions import placing
+from duckraft.engine.running.distributed.definitions import placement
 from duckraft.engine.session import Session
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.running.distributed.in_process import InProcess
@@ -115,7 +115,7 @@ def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
 def test_few_shards_keep_away_from_groups_that_are_busy_or_silent(
     three: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(placing, "ask_groups", lambda *_: {"g2": [(0, 50_000)], "g3": [(0, 20)]})
+    monkeypatch.setattr(placement, "ask_groups", lambda *_: {"g2": [(0, 50_000)], "g3": [(0, 20)]})
     assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g3",)
     assert placed(three, "SHARD BY HASH (id) SHARDS 2") == ("g2", "g3")
 
@@ -143,12 +143,12 @@ def test_a_table_goes_where_the_one_is_that_it_is_colocated_with(home: Database,
     ("other", "over_groups"),
     [
         ("(id BIGINT PRIMARY KEY, m mood, ms mood[])", {"plain", "other"}),
-        ("(id BIGINT PRIMARY KEY DEFAULT nextval('ids'))", {"plain"}),
-        ("(id BIGINT PRIMARY KEY REFERENCES plain (id))", set()),
+        ("(id BIGINT PRIMARY KEY DEFAULT nextval('ids'))", {"plain", "other"}),
+        ("(id BIGINT PRIMARY KEY REFERENCES plain (id))", {"plain", "other"}),
         ("(id BIGINT PRIMARY KEY) ON GROUPS (g2)", {"other"}),
     ],
 )
-def test_an_import_spreads_the_tables_of_a_database_without_groups_that_can_be(
+def test_an_import_spreads_the_tables_of_a_database_without_groups(
     three: Session, tmp_path: Path, other: str, over_groups: set[str]
 ) -> None:
     three.execute("CREATE SEQUENCE ids")

@@ -1,0 +1,203 @@
+"""Applies DDL in all groups of a distributed table or in none, although any node may fail at any time.
+
+1. Every group is reached, and the catalog has their definition of the table (`GroupedTable.made_by`).
+2. The change is recorded in the catalog as pending. Statements on the table wait from here on.
+3. Each group runs the statement.
+4. The catalog gets the new definition, which ends the pending change.
+
+If a group refuses, `is_undone` is recorded and the others run the inverse statement. DDL that rows can violate and that
+has no inverse runs in a transaction (`needs_transaction`). After a crash, `finish` continues at step 3: a group has
+applied a change if its definition differs from the catalog's.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from ....catalog.model import GroupedChange, GroupedTable, Table
+from ....errors import Error, OperationalError
+from ....shards.names import user_table
+from ....sql.classify import StatementKind
+from ....sql.constraints import is_of_table
+from ....sql.declared_types import as_duckdb
+from ....sql.names import name_at, object_name
+from ....sql.sequences import in_groups
+from ....sql.statement import Statement
+from ....storage import interruption
+from ....types import quote_identifier
+from ...context import Context
+from ...defining.added_unique import item_added
+from ...defining.alter import action_of, keeps_type
+from ...defining.altered_keys import altered_keys
+from ..connections.sessions import GroupSessions, sessions_of
+from .catalog_sync import made_by, refresh
+from .macros import is_macro_change, update_macro
+from .replacement import finish_replacement, renaming
+from .tables import sweep
+
+if TYPE_CHECKING:
+    from ....gateway.gateway import Gateway
+
+_WAIT_S = 10.0
+"""How long a statement waits for a change that others make."""
+_STEP_S = 0.02
+
+
+def alter(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, sql: str) -> None:
+    """Steps 2 to 4. The caller holds the write lock. Raises errors.Error."""
+    pending = replace(one, change=GroupedChange(sql, _inverse(one.table, sql)))
+    record(gateway, [pending])
+    if gateway.catalog.uncommitted is not None:  # If one group refuses, ROLLBACK undoes the others.
+        for group in sorted(set(one.groups)):
+            sessions.execute(group, in_groups(sql)).close()
+        refresh(gateway, sessions, pending)
+    elif (refusal := _finish(gateway, sessions, pending, is_new=True)) is not None:
+        raise refusal
+
+
+def record(gateway: Gateway, tables: Iterable[GroupedTable]) -> None:
+    """Save the pending changes of these tables. No plan depends on them, so the catalog keeps its version."""
+    grouped = {**gateway.catalog.grouped, **{one.table.key: one for one in tables}}
+    gateway.catalogs.publish(replace(gateway.catalog, grouped=grouped))
+
+
+def needs_transaction(table: Table, sql: str) -> bool:
+    """Whether an ALTER TABLE changes a type or a constraint. No statement would undo that exactly."""
+    action = action_of(sql)
+    if item := item_added(action):
+        return is_of_table(item) or any(one.upper == "CHECK" for one in item)
+    is_retyped = altered_keys(table, sql, action)[1].retyped and not keeps_type(
+        table, action_of(as_duckdb(sql)[0])
+    )
+    return bool(is_retyped) or [one.upper for one in action[1:2]] == ["CONSTRAINT"]
+
+
+def _inverse(table: Table, sql: str) -> str:
+    """The statement that undoes DDL; empty if rows cannot violate that, or if it `needs_transaction`."""
+    if Statement(sql).kind is StatementKind.CREATE_INDEX:
+        name = quote_identifier(object_name(sql, "INDEX")[-1])
+        return f"DROP INDEX IF EXISTS {quote_identifier(table.schema)}.{name}"
+    action = action_of(sql)
+    if (item := item_added(action)) and not is_of_table(item) and (column := name_at(item, 0)):
+        return f"ALTER TABLE {user_table(table)} DROP COLUMN IF EXISTS {'.'.join(map(quote_identifier, column[0]))}"
+    if [one.upper for one in action[1:][-3:]] == ["SET", "NOT", "NULL"]:
+        return f"ALTER TABLE {user_table(table)} ALTER {action[-4].text} DROP NOT NULL"
+    return ""
+
+
+def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
+    """These tables when no change of them is left to be finished, and this node shows them as the catalog has them.
+
+    Raises OperationalError if that takes too long.
+    """
+    gateway, ends_at = context.gateway, time.monotonic() + _WAIT_S
+    while unsettled := _unsettled(gateway, tables):
+        if unsettled.change is not None and context.connections.transactions.explicit is None:
+            finish(context)
+        tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
+        if unsettled := _unsettled(gateway, tables):
+            if time.monotonic() > ends_at:
+                raise _changing(unsettled)
+            interruption.check()
+            time.sleep(_STEP_S)
+    return tables
+
+
+def _unsettled(gateway: Gateway, tables: list[GroupedTable]) -> GroupedTable | None:
+    return next(
+        (one for one in tables if one.change is not None or gateway.views.is_behind(one.table.key)), None
+    )
+
+
+def finish(context: Context) -> None:
+    """Finish what somebody has begun and left, if this node may change definitions. Raises errors.Error."""
+    gateway = context.gateway
+    if gateway.cluster is not None and not gateway.cluster.is_primary:
+        return
+    if gateway.catalog.uncommitted is not None:
+        return  # Its transaction may be one that waits for the caller to end it.
+    if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
+        with context.connections.transactions.defining(temporary=False), gateway.write_lock:
+            finish_all(gateway, sessions_of(context))
+
+
+def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
+    """As `finish`, for a caller that holds the write lock."""
+    if gateway.catalog.strays:
+        sweep(gateway, sessions)
+    for key in list(gateway.catalog.grouped):
+        _finish(gateway, sessions, gateway.catalog.grouped[key], is_new=False)
+
+
+def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_new: bool) -> Error | None:
+    """Continue at step 3. Returns a group's refusal, after undoing the change. is_new: no group has it yet."""
+    change = one.change
+    if change is None:
+        return None
+    if change == renaming(one.table):
+        finish_replacement(gateway, sessions, one)
+    elif is_macro_change(change):
+        update_macro(gateway, sessions, one, change)
+    elif change.is_undone:
+        _undo(gateway, sessions, one, change)
+    else:
+        for number, group in enumerate(sorted(set(one.groups))):
+            try:
+                if is_new or not _has_changed(sessions, group, one):
+                    sessions.execute(group, in_groups(change.sql)).close()
+            except Error as error:
+                if _is_lost(error) or (number and not change.undoing):
+                    raise _unfinished(group, error) from None
+                _undo(gateway, sessions, one, change)
+                return error
+        refresh(gateway, sessions, one)
+    return None
+
+
+def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange) -> None:
+    """Undo a change in the groups that have applied it."""
+    for group in sorted(set(one.groups)):
+        try:
+            if _has_changed(sessions, group, one):
+                if not change.is_undone:
+                    change = replace(change, is_undone=True)
+                    record(gateway, [replace(one, change=change)])
+                sessions.execute(group, change.undoing).close()
+        except Error as error:
+            raise _unfinished(group, error) from None
+    record(gateway, [replace(one, change=None)])
+
+
+def _has_changed(sessions: GroupSessions, group: str, one: GroupedTable) -> bool:
+    """Whether a group's definition of a table differs from the catalog's. A COMMENT can simply be repeated."""
+    return any(
+        not sql.startswith("COMMENT") for sql in {*made_by(sessions, group, one.table)} ^ {*one.made_by}
+    )
+
+
+def _is_lost(error: Error) -> bool:
+    """Whether a group has not answered, rather than refused."""
+    return not error.outcome_known or error.sqlstate.startswith("08") or error.sqlstate.startswith("57P")
+
+
+def _unfinished(group: str, error: Error) -> OperationalError:
+    return OperationalError(
+        f'the schema change is committed, but replication group "{group}" could not apply it yet',
+        sqlstate="40003",
+        detail=error.message,
+        hint="It completes when the group is reachable. Until then, statements on the table wait.",
+        outcome_known=False,
+    )
+
+
+def _changing(one: GroupedTable) -> OperationalError:
+    name = one.table.name
+    return OperationalError(
+        f'a schema change of table "{name}" has not been applied in all replication groups yet',
+        sqlstate="55006",
+        hint="Retry when all groups are reachable. SHOW GROUPS shows their state.",
+        retryable=True,
+    )
