@@ -71,9 +71,7 @@ class Replayed:
             gateway = Gateway(directory, store, store.load(), instance)
             undo.pop_all()
             undo.callback(gateway.close)
-            for file in base.files:
-                if (made := gateway.shard_files.open_log(file.number, create=True)) is not None:
-                    made.close()
+            gateway.shard_files.open_wal(create=True)
             attach_shards(gateway, directory)
             for one in gateway.transactions.stores.values():
                 one.begin_log_anew()

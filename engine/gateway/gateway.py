@@ -360,19 +360,20 @@ class Gateway:
             connections.close()
 
     def close(self) -> None:
-        """Write everything to the shard files and give the directory up. What cannot be written is in the logs."""
+        """Write everything to the shard files and give the directory up. What cannot be written is in the WAL."""
         self.sequences.give_back()
         self.monitor.close()
+        stores = list(self.transactions.stores.values())
+        for store in stores if self.directory is not None else ():
+            with suppress(Error):
+                store.checkpoint()
         is_durable = True
-        for store in list(self.transactions.stores.values()):
-            if self.directory is not None:
-                with suppress(Error):
-                    store.checkpoint()
+        for close in (self.shard_files.close_wal, *(store.close for store in stores)):
             try:
-                store.close()
+                close()
             except Error:
                 is_durable = False
-            is_durable = is_durable and store.failure is None
+        is_durable = is_durable and all(store.failure is None for store in stores)
         if is_durable and self.directory is not None:
             duck.write_when_closed(self.instance)
         self.instance.close()

@@ -1,8 +1,6 @@
-"""The logs of an embedded database's shards, and the changes of its catalog, as the one log that an archive has.
+"""The WAL of an embedded database and the changes of its catalog, merged into the one log that an archive has.
 
-Each entry gets a time from one clock, which is its position. A commit gets it while it holds all its shards, so the
-order of the times is that in which everything became visible. Catalogs wait in files, by their times, as entries do in
-logs.
+Each record and catalog gets a time from one clock, which is its position. Catalogs wait in files named by their times.
 Promises: only what is durable is given out, and all that has an earlier time comes before it, also after a crash. What
 was not released is kept.
 Leaves to others: what becomes of the records (`backup/relay.py`).
@@ -22,9 +20,9 @@ from ..archive.records import Kind, Record, Stretch
 from ..archive.spool import FOLDER, Spool
 from ..catalog.model import Catalog
 from ..catalog.store import encode
-from ..errors import Error, OperationalError
+from ..errors import Error, InternalError, OperationalError
 from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
-from ..storage.log import EntryKind, ShardLog
+from ..storage.log import EntryKind
 from ..storage.log_clock import LogClock
 from ..transactions import records
 
@@ -45,16 +43,19 @@ class MergedLogs:
         self._directory = directory
         self._folder = directory / FOLDER / "catalogs"
         self._clock = LogClock()
-        self._logs: dict[int, ShardLog] = {}
+        if gateway.transactions.local_wal is None:
+            raise InternalError("archiving requires an open WAL")
+        self._wal = gateway.transactions.local_wal
+        self._log = self._wal.log
         self._released = 0
         self._failure: Error | None = None
         """Why nobody knows whether the last catalog was saved."""
-        self._read_to: dict[int, int] = {}
-        """By shard, the last entry that the last stretch had."""
+        self._read_to = 0
+        """The last WAL record of the last stretch; 0 unless that was read to its end."""
         self._lock = threading.Lock()
         """Held from when a catalog gets its time until it is among those below."""
         self._catalogs: list[Record] = []
-        gateway.shard_files.on_log = self._take
+        self._log.date_by(self._clock)
         gateway.catalogs.saving = self._saving
         gateway.merged_logs = self
 
@@ -63,9 +64,6 @@ class MergedLogs:
         """Begin with what an open database does next. The caller holds its write lock."""
         merged = cls(gateway, directory)
         shutil.rmtree(merged._folder, ignore_errors=True)
-        for number, store in gateway.transactions.stores.items():
-            if isinstance(store.log, ShardLog):
-                merged._take(number, store.log)
         return merged
 
     @classmethod
@@ -79,11 +77,9 @@ class MergedLogs:
 
     def end(self) -> None:
         """Keep nothing any more."""
-        self._gateway.shard_files.on_log = lambda _number, _log: None
         self._gateway.catalogs.saving = nullcontext
         self._gateway.merged_logs = None
-        for log in self._logs.values():
-            log.stop_dating()
+        self._log.stop_dating()
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def restart(self) -> None:
@@ -124,15 +120,14 @@ class MergedLogs:
                 raise OperationalError(self._failure.message, sqlstate="58030", hint=self._failure.hint)
             last = self._clock.next_us()
             catalogs = [one for one in self._catalogs if one[0] > after]
-        self._read_to = {}
-        logs = [self._records(number, log, after, last) for number, log in list(self._logs.items())]
-        return Stretch(after, last, last, heapq.merge(catalogs, *logs))
+        self._read_to = 0
+        return Stretch(after, last, last, heapq.merge(catalogs, self._records(after, last)))
 
     def release(self, position: int) -> None:
         """All records of the last stretch, which ended at a position, are kept elsewhere."""
         self._released = position
-        for number, sequence in self._read_to.items():
-            self._logs[number].keep_from(sequence + 1)
+        if self._read_to:
+            self._log.keep_from(self._read_to + 1)
         with self._lock:
             released = [one[0] for one in self._catalogs if one[0] <= position]
             del self._catalogs[: len(released)]
@@ -142,13 +137,9 @@ class MergedLogs:
 
     def start(self) -> int:
         """A position behind which are all records of the transactions that have not ended. Raises errors.Error."""
-        found = self._clock.next_us()
-        for number, store in list(self._gateway.transactions.stores.items()):
-            with store.mutex:  # Its log is not truncated meanwhile.
-                first = min(list(store.keep_from.values()), default=None)
-                if first is not None and first <= self._logs[number].last_sequence:
-                    found = min(found, max(self._logs[number].read(first).term - 1, 0))
-        return found
+        now_us = self._clock.next_us()
+        oldest = self._wal.oldest_open()
+        return now_us if oldest is None else min(now_us, max(oldest.term - 1, 0))
 
     def position_of(self, _store: ShardStore) -> int:
         """Up to where a shard has all commits, and no others. The caller holds its mutex."""
@@ -158,36 +149,22 @@ class MergedLogs:
         """The same for the catalog that was saved last. The caller holds the write lock."""
         return self._clock.next_us()
 
-    def _take(self, number: int, log: ShardLog) -> None:
-        # Among them before it has a dated entry; and one that is being made may take the place of one that failed.
-        with self._lock:
-            log.date_by(self._clock)
-            self._logs[number] = log
-
-    def _records(self, number: int, log: ShardLog, after: int, last: int) -> Iterator[Record]:
-        """Whoever has got an earlier time than `last` had the log's lock then, so the log has his entry."""
-        first, end = log.kept_from, log.last_sequence
+    def _records(self, after: int, last: int) -> Iterator[Record]:
+        """Times are assigned under the log's lock, so every record up to `last` has been appended."""
+        first, end = self._log.kept_from, self._log.last_sequence
         if end < first:
             return
-        log.sync(end)
-        for entry in log.entries(first - 1):
-            time_us, kind = entry.term, entry.kind
+        self._log.sync(end)
+        for entry in self._log.entries(first - 1):
+            time_us, kind, body = entry.term, entry.kind, entry.body
             if time_us > last:
                 end = entry.sequence - 1
                 break
-            if time_us <= after or kind is EntryKind.COMMIT_PREPARED:  # The deciding shard's entry says it.
-                continue
-            if kind is EntryKind.COMMIT:
-                parts = ((number, records.operations_of_commit(entry.body)),)
-                yield time_us, time_us, Kind.COMMIT, entry.transaction, parts
-            elif kind is EntryKind.ABORT:
-                yield time_us, time_us, Kind.ABORT, entry.transaction, ()
-            else:
-                body = (
-                    records.decode_prepare(entry.body).operations if kind is EntryKind.PREPARE else entry.body
-                )
-                yield time_us, time_us, Kind.OPERATIONS, entry.transaction, ((number, body),)
-        self._read_to[number] = end
+            if kind is EntryKind.ARCHIVE_ONLY:
+                kind, body = EntryKind(body[0]), body[1:]
+            if time_us > after:
+                yield time_us, time_us, Kind[kind.name], entry.transaction, [*records.decode(body).items()]
+        self._read_to = end
 
     @contextmanager
     def _saving(self, catalog: Catalog) -> Iterator[None]:

@@ -1,4 +1,4 @@
-"""The shards of a database: their files and logs, made when a table first needs them.
+"""The shards of a database: their WAL, and their files, made when a table first needs them.
 
 Promises: files are made, and synced, before the catalog names them. Those of a shard that could not be made are taken
 away again. Statements may run meanwhile: a shard is among the stores of the transactions only when it is attached, and
@@ -10,21 +10,16 @@ lock.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import REFERENCE_SHARD, Catalog, Shard
-from ..errors import CatalogFileError, Error
+from ..errors import Error
 from ..storage import duck, shard
 from ..storage.directory import SHARDS_NAME, DataDirectory, file_error, sync_directory
 from ..transactions.transactions import Transactions
-
-if TYPE_CHECKING:
-    from ..storage.log import ShardLog
-    from ..transactions.commit_log import CommitLog
 
 
 class ShardFiles:
@@ -46,8 +41,6 @@ class ShardFiles:
         self._instance = instance
         self._transactions = transactions
         self._catalogs = catalogs
-        self.on_log: Callable[[int, ShardLog], None] = lambda _number, _log: None
-        """Told of each log of a shard's own that was opened, before it is used."""
 
     def ensure(self, numbers: Iterable[int]) -> None:
         """Make those of these shards that the database does not have yet, and the one of reference tables, which every
@@ -69,65 +62,65 @@ class ShardFiles:
                 pass
 
     def attach(self, number: int, path: Path) -> None:
-        """Attach a shard that is there, with its log. Raises errors.Error."""
+        """Attach a shard that is there. Raises errors.Error."""
         shard.attach(self._instance, number, path, self._catalogs.in_force.database_id)
-        self._transactions.add_shard(number, self.open_log(number, create=False), self._instance)
+        self._transactions.add_shard(number, self._instance)
 
-    def forget(self, number: int) -> None:
-        """Let no transaction find a shard any more whose database is not opened."""
-        store = self._transactions.stores.pop(number, None)
-        if store is not None:
+    def abandon(self) -> None:
+        """Close the stores and the WAL of a database that could not be opened."""
+        while self._transactions.stores:
             with suppress(Error):
-                store.close()
+                self._transactions.stores.popitem()[1].close()
+        with suppress(Error):
+            self.close_wal()
 
-    def open_log(self, number: int, *, create: bool) -> CommitLog | None:
-        """The log of a shard; None in memory. create: the shard is a new one. Raises errors.Error."""
+    def open_wal(self, *, create: bool) -> None:
+        """Open the WAL of an embedded database, before its shards are attached. Raises errors.Error."""
         if self._directory is None:
-            return None
-        if self._transactions.cluster_log is not None:
-            return self._transactions.cluster_log.shard_log(number)
-        from ..storage.log import ShardLog  # Late: a database in memory has none.
+            return
+        from ..transactions.local_wal import LocalWal  # Late: a database in memory has none.
+        from ..transactions.wal_migration import create_wal, install_wal
 
-        path = self._directory.log_path(number)
         database_id = self._catalogs.in_force.database_id
-        log = ShardLog.open(
-            path, database_id=database_id, shard=number, create=create, sync=type(self).sync_log
+        if create:
+            create_wal(self._directory, database_id, {})
+        install_wal(self._directory)
+        wal = self._transactions.local_wal = LocalWal(
+            self._directory.wal_path, database_id, type(self).sync_log
         )
-        if create and log.last_sequence:
-            log.close()
-            raise CatalogFileError(
-                f'catalog file is older than the WAL in "{path}" and does not list its shard',
-                hint="Part of the directory comes from an older copy. Restore the whole directory from one backup.",
-            )
-        self.on_log(number, log)
-        return log
+        if wal.log.first_sequence <= wal.log.last_sequence:
+            self._directory.sync_shard_files()  # A killed checkpoint may have left them in the page cache only.
+
+    def close_wal(self) -> None:
+        """Close the WAL of an embedded database, which then rejects commits. Raises errors.Error."""
+        if self._transactions.local_wal is not None:
+            self._transactions.local_wal.log.close()
 
     @contextmanager
     def _making(self, numbers: Sequence[int]) -> Iterator[None]:
         """Make shards, durably, before the block. Transactions find them behind it. Raises errors.Error."""
-        logs: dict[int, CommitLog | None] = {}
         try:
-            self._make(numbers, logs)
+            self._make(numbers)
             yield
         except BaseException as error:
             if isinstance(error, Error) and not error.outcome_known:
-                self._admit(logs)  # The catalog on disk may have them.
+                self._admit(numbers)  # The catalog on disk may have them.
                 raise
-            self._discard(logs)
+            for number in numbers:
+                shard.discard(self._instance, number, self._path(number))
             if isinstance(error, OSError):
                 raise file_error(error, "could not fsync the shard files") from None
             raise
-        self._admit(logs)
+        self._admit(numbers)
 
-    def _make(self, numbers: Sequence[int], logs: dict[int, CommitLog | None]) -> None:
-        """Make and attach shards. logs: gets the log of each that was begun. Raises errors.Error or OSError."""
+    def _make(self, numbers: Sequence[int]) -> None:
+        """Make and attach shards. Raises errors.Error or OSError."""
         database_id = self._catalogs.in_force.database_id
         # An open transaction that has listed DuckDB's tables keeps a file that was empty then from being written. So
         # where there may be some, files are made by another instance, and attached when they are complete.
         is_aside = self._directory is not None and bool(self._transactions.stores)
         with closing(duck.open_instance(threads=1)) if is_aside else nullcontext(self._instance) as maker:
             for number in numbers:
-                logs[number] = self.open_log(number, create=True)
                 shard.create(maker, number, self._path(number), database_id)
         for number in numbers:
             if is_aside and (path := self._path(number)) is not None:
@@ -135,16 +128,9 @@ class ShardFiles:
         if self._directory is not None:
             sync_directory(self._directory.path / SHARDS_NAME)
 
-    def _admit(self, logs: Mapping[int, CommitLog | None]) -> None:
-        for number, log in logs.items():
-            self._transactions.add_shard(number, log, self._instance)
-
-    def _discard(self, logs: Mapping[int, CommitLog | None]) -> None:
-        for number, log in logs.items():
-            if log is not None:
-                with suppress(Error):
-                    log.close()
-            shard.discard(self._instance, number, self._path(number))
+    def _admit(self, numbers: Sequence[int]) -> None:
+        for number in numbers:
+            self._transactions.add_shard(number, self._instance)
 
     def _file(self, number: int) -> str | None:
         """The file of a shard as the catalog names it."""

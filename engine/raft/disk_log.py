@@ -25,7 +25,7 @@ from pathlib import Path
 from ..errors import LogDamagedError, LogFailedError
 from ..storage.directory import file_error, sync_directory
 from ..storage.log import EntryKind as RecordKind
-from ..storage.log import ShardLog
+from ..storage.log import SegmentedLog
 from .codec import decode_entry, encode_entry
 from .membership import Malformed, Membership
 from .messages import Entry, HardState, Persisted, Snapshot
@@ -48,7 +48,7 @@ class _Record(IntEnum):
 class DiskLog:
     """The files of one server, open."""
 
-    def __init__(self, directory: Path, log: ShardLog, sync: Callable[[int], None]) -> None:
+    def __init__(self, directory: Path, log: SegmentedLog, sync: Callable[[int], None]) -> None:
         """Use `open`."""
         self._directory = directory
         self._log = log
@@ -84,7 +84,7 @@ class DiskLog:
             # Its name, too: a server that finds nothing there would be a new one, and might vote again.
             sync_directory(directory.parent)
             had_snapshot = any(directory.glob(PATTERN))
-            log = ShardLog.open(
+            log = SegmentedLog.open(
                 directory / _LOG_NAME,
                 database_id=cluster,
                 shard=server,

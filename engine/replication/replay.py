@@ -245,7 +245,8 @@ class Replay:
         part = self._log.shard_log(store.number)
         for index, encoded in operations:
             part.note(index, len(encoded))
-        store.checkpoint_if_due()
+        if store.is_checkpoint_due:
+            store.try_checkpoint()
 
 
 def _decoded(operations: Sequence[tuple[int, bytes]]) -> Iterator[Operation]:

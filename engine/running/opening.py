@@ -43,7 +43,9 @@ def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int
     store = CatalogStore(directory.path) if directory is not None else MemoryCatalogStore()
     catalog = Catalog(uuid.uuid4().hex, 1, shards)
     store.create(catalog)
-    return Gateway(directory, store, catalog, instance)
+    gateway = Gateway(directory, store, catalog, instance)
+    gateway.shard_files.open_wal(create=True)
+    return gateway
 
 
 def _existing(directory: DataDirectory, instance: duck.Connection, shards: int | None) -> Gateway:
@@ -55,6 +57,7 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
     upgrade(instance, directory, store, catalog)
     gateway = Gateway(directory, store, catalog, instance)
     try:
+        gateway.shard_files.open_wal(create=False)
         if catalog.archive.location:  # First: recovery changes something, too.
             from ..gateway.merged_logs import MergedLogs  # Late: few databases have an archive.
 
@@ -67,7 +70,6 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
                 replace(gateway.catalog, default_shards=shards, version=gateway.catalog.version + 1)
             )
     except BaseException:
-        for number in list(gateway.transactions.stores):
-            gateway.shard_files.forget(number)
+        gateway.shard_files.abandon()
         raise
     return gateway

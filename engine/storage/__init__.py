@@ -7,7 +7,7 @@
   with a similar strategy, or else uses the lowest files. Co-located rows are thus in one file, which one DuckDB
   transaction can change, and 100 tables of 4 shards need 4 open files instead of 400. A file need not contain every
   table, and a table of the same name outside the placements is not part of the table.
-- `log.py` is a shard's WAL, `log_segment.py` implements docs/specifications/log-format.md, and `log_recovery.py`
+- `log.py` stores the WAL, `log_segment.py` implements docs/specifications/log-format.md, and `log_recovery.py`
   distinguishes a torn tail from corruption. DuckDB's own WAL is disabled, so a commit needs one fsync instead of two. A
   shard file changes only at checkpoints, each of which records the last applied entry in `duckraft.applied`.
 - `operations.py` and `rows.py` encode the contents of an entry: statements with their values, or rows.

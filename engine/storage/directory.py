@@ -3,7 +3,7 @@
     catalog.json            what the database consists of (`catalog/store.py`)
     shards/0000.duckdb      one DuckDB file a shard
     shards/reference.duckdb the reference tables
-    logs/0000/              the log of each shard (`log.py`)
+    logs/wal/               the write-ahead log (`log.py`)
     databases/NAME/         one more such directory for each CREATE DATABASE
     tmp/                    what does not fit into memory (`scratch.py`)
     audit.jsonl             who did what; slow_queries.jsonl: what took long (`json_lines.py`)
@@ -107,8 +107,22 @@ class DataDirectory:
         """The file of shard `number`; the numbers start at 0."""
         return self.path / SHARDS_NAME / f"{number:04}.duckdb"
 
+    @property
+    def wal_path(self) -> Path:
+        """The directory of the WAL."""
+        return self.path / LOGS_NAME / "wal"
+
+    def sync_shard_files(self) -> None:
+        """Make the shard files durable, before they are attached. Raises OperationalError."""
+        try:
+            sync_tree(self.path / SHARDS_NAME)
+        except OSError as error:
+            raise file_error(
+                error, f'could not fsync "{error.filename or self.path / SHARDS_NAME}"'
+            ) from None
+
     def log_path(self, number: int) -> Path:
-        """The directory of the log of a shard; −1 is the reference shard."""
+        """Where earlier versions kept a shard's own log; −1 is the reference shard."""
         return self.path / LOGS_NAME / (f"{number:04}" if number >= 0 else "reference")
 
     def shards_with_logs(self) -> set[int]:
@@ -199,6 +213,21 @@ def replace_file(path: Path, content: bytes) -> None:
         sync_directory(path.parent)
     except OSError as error:
         raise file_error(error, f'cannot write "{path}"') from None
+
+
+def check_checkpoint_space(path: Path, needed_bytes: int) -> None:
+    """Raise OperationalError (53100) if a disk has less space: DuckDB invalidates a file whose checkpoint fails."""
+    try:
+        found = os.statvfs(path)
+    except OSError as error:
+        raise file_error(error, f'could not check the free disk space for "{path}"') from None
+    if (free_bytes := found.f_bavail * found.f_frsize) < needed_bytes:
+        raise OperationalError(
+            f'not enough space for a checkpoint: {free_bytes} bytes are free on the disk of "{path}", but up to '
+            f"{needed_bytes} are needed",
+            sqlstate="53100",
+            hint="Free some space on this disk and try again. Committed data is safe in the log.",
+        )
 
 
 def file_error(error: OSError, what: str) -> OperationalError:

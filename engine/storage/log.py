@@ -1,4 +1,4 @@
-"""The log of a shard: what was committed, in order. It is the truth; the shard's DuckDB file follows it.
+"""An append-only log in segment files, which stores the WAL of an embedded database.
 
 Promises: when `sync` returns, the entries are on disk, and every later `open` finds them or raises. Entries are
 numbered without gaps. An append that fails leaves the log as it was. When making durable fails, nobody knows what is on
@@ -40,7 +40,7 @@ from .log_segment import (
 )
 from .log_turns import Turns
 
-__all__ = ["Entry", "EntryKind", "ShardLog"]
+__all__ = ["Entry", "EntryKind", "SegmentedLog"]
 
 SEGMENT_BYTES = 64 << 20
 _PREALLOCATED_BYTES = 1 << 20
@@ -49,14 +49,12 @@ _WRITTEN_EARLY_BYTES = 1 << 20
 Sync = Callable[[int], None]
 
 
-class ShardLog:
-    """One shard's log, open. Also a context manager.
+class SegmentedLog:
+    """An open log. Also a context manager.
 
     first_sequence, last_sequence: of the entries that are there; last is first − 1 if there are none.
     repaired_bytes: how many bytes of a torn tail were cut off when it was opened.
     """
-
-    fails_for_good = True
 
     def __init__(
         self,
@@ -99,11 +97,11 @@ class ShardLog:
         first_sequence: int = 1,
         sync: Sync = os.fdatasync,
         segment_bytes: int = SEGMENT_BYTES,
-    ) -> ShardLog:
+    ) -> SegmentedLog:
         """Open the log in `directory`; with `create`, make it first if it is missing.
 
         All entries are read and checked, a torn tail is cut off, and what is left is durable.
-        database_id, shard: whose log it is; −1 is the reference shard. first_sequence: of the first entry of a new log.
+        database_id, shard: whose log it is, as in `Identity`. first_sequence: of the first entry of a new log.
         sync: makes the data of a descriptor durable or raises OSError. segment_bytes: a new file begins about there.
         Raises LogDamagedError for a log that is not as it was written, and OperationalError.
         """
@@ -215,6 +213,9 @@ class ShardLog:
             )
         return self._read(segments, after + 1, last)
 
+    def __iter__(self) -> Iterator[Entry]:
+        return self.entries(self.first_sequence - 1)
+
     def read(self, sequence: int) -> Entry:
         """One entry, which is there. Raises LogDamagedError, OperationalError."""
         with self._lock:
@@ -241,23 +242,11 @@ class ShardLog:
         with self._lock:
             self._clock = None
 
-    def check_space(self) -> None:
-        """Raise OperationalError, 53100, if the disk has not the space that a checkpoint of the shard may need.
-
-        DuckDB gives a file up whose checkpoint fails. It needs about as much as was logged.
-        """
-        try:
-            found = os.statvfs(self._directory)
-        except OSError as error:
-            raise file_error(error, f'could not check the free disk space for "{self._directory}"') from None
-        free_bytes, needed_bytes = found.f_bavail * found.f_frsize, self.size_bytes
-        if free_bytes < needed_bytes:
-            raise OperationalError(
-                f"not enough space for a checkpoint: {free_bytes} bytes are free on the disk of "
-                f'"{self._directory}", but up to {needed_bytes} are needed',
-                sqlstate="53100",
-                hint="Free some space on this disk and try again. Committed data is safe in the log.",
-            )
+    def can_truncate(self, before: int) -> bool:
+        """Whether `truncate` would delete anything."""
+        with self._lock:
+            oldest = self._segments[0]
+            return oldest.first_sequence <= oldest.last_sequence < self._releasable(before)
 
     def truncate(self, before: int) -> None:
         """Delete the segments all of whose entries come before this one. `last_sequence` stays.
@@ -266,8 +255,7 @@ class ShardLog:
         """
         with self._lock, self._turns.paused():
             self._check_usable()
-            if self._clock is not None:
-                before = min(before, self.kept_from)
+            before = self._releasable(before)
             last = self._segments[-1]
             if last.first_sequence <= last.last_sequence < before:
                 self._begin_segment()
@@ -302,7 +290,7 @@ class ShardLog:
                 os.close(self._descriptor)
                 self._mark.close()
 
-    def __enter__(self) -> ShardLog:
+    def __enter__(self) -> SegmentedLog:
         return self
 
     def __exit__(
@@ -325,6 +313,9 @@ class ShardLog:
                 hint="Check the disk, then reopen the database to recover what is on disk.",
                 outcome_known=outcome_known,
             )
+
+    def _releasable(self, before: int) -> int:
+        return before if self._clock is None else min(before, self.kept_from)
 
     def _present_mark(self) -> Mark:
         return Mark(self._segments[0].first_sequence, self._durable)
@@ -447,6 +438,6 @@ def _check_is_there(directory: Path) -> None:
     if not any(directory.glob("*.log")):
         problem = "has no segments" if directory.exists() else "is missing"
         raise LogDamagedError(
-            f'the log in "{directory}" {problem}: changes not yet written to the shard file are lost',
+            f'the log in "{directory}" {problem}: changes not yet written to the shard files are lost',
             hint="Restore the whole database directory from one backup. Nothing was changed.",
         )

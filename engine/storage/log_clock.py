@@ -1,4 +1,4 @@
-"""The clock that puts the entries of all logs of a database into one order.
+"""The clock that puts the WAL records and catalog changes of a database into one order.
 
 Promises: each reading is greater than all before it, wherever the system's clock goes. Safe for threads.
 """

@@ -1,4 +1,4 @@
-"""The mark of a shard's log: up to which entry it is known to be durable, and from which one it has to be there.
+"""The mark of a log: up to which entry it is known to be durable, and from which one it has to be there.
 
 The log alone cannot tell a last entry that was damaged later from one that a crash cut short, nor a missing file from
 one that was deleted on purpose. The mark can: it is written after the log was made durable, and before a segment is

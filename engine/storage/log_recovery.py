@@ -1,4 +1,4 @@
-"""Opening a shard's log: which segments there are, what a crash left at the end, and what is damage.
+"""Opening a log: which segments there are, what a crash left at the end, and what is damage.
 
 Promises: what it returns has been checked entry by entry, and is durable: bytes that were not known to be so are
 written again and synced, since after a failed fsync the kernel's cache may hold what the disk does not.

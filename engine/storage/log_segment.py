@@ -1,4 +1,4 @@
-"""A segment: one file of a shard's log, and how its entries are written, read and checked.
+"""A segment: one file of a log, and how its entries are written, read and checked.
 
 Promises: an entry is believed only after its checksums agree, and a length only after the checksum over it does.
 Nothing here needs more memory than the one entry asked for.
@@ -33,6 +33,9 @@ _MAGIC_AND_FORMAT = struct.Struct("<8sI")
 _SEGMENT_HEADER = struct.Struct("<8sIiQ36s")
 _CHECKSUM = struct.Struct("<I")
 
+GUARD_HEADER = _MAGIC_AND_FORMAT.pack(_MAGIC, 2).ljust(SEGMENT_HEADER_BYTES, b"\0")
+"""Makes versions with per-shard logs ask for an upgrade. Format 2 is reserved for it."""
+
 _MARKER = b"\xd7ent"
 _PREFIX = struct.Struct("<4sI")
 _FIELDS = struct.Struct("<IIQQQBB")
@@ -53,7 +56,10 @@ class EntryKind(IntEnum):
     COMMIT = 2
     PREPARE = 3
     COMMIT_PREPARED = 4
+    """This and PREPARE occur only in the per-shard logs of earlier versions."""
     ABORT = 5
+    ARCHIVE_ONLY = 6
+    """Migrated from such a log for the archive: the byte of another kind, then that kind's body."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +79,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Whose log it is. database_id: up to 36 bytes of UTF-8. shard: its number; −1 is the reference shard."""
+    """Whose log it is. database_id: up to 36 bytes of UTF-8. shard: a number, or −2 for all shards."""
 
     database_id: str
     shard: int

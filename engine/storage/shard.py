@@ -1,6 +1,6 @@
 """One shard: a DuckDB file attached to the node's instance.
 
-DuckDB writes no log of its own for it: what is committed is in the shard's log (`log.py`), and comes into the file with
+DuckDB writes no log of its own for it: what is committed is in the WAL (`log.py`), and comes into the file with
 a checkpoint. The file says which entry of the log it has come to.
 
 Promises: a shard file says whose it is (the database's identifier and the shard's number), and a file that says
@@ -146,6 +146,15 @@ def attach(connection: duck.Connection, number: int, path: Path, database_id: st
             hint="Changes made outside duckraft are not in its WAL. Restore the directory from a backup.",
         )
     _attach(connection, number, path, database_id, _options(path))
+
+
+def position_of_file(connection: duck.Connection, number: int, path: Path, database_id: str) -> int:
+    """`last_applied` of a shard that is not attached. Raises as `attach`."""
+    attach(connection, number, path, database_id)
+    try:
+        return last_applied(connection, number)
+    finally:
+        duck.clean_up(connection, f"DETACH {alias(number)}")
 
 
 def convert(connection: duck.Connection, number: int, path: Path, database_id: str) -> None:

@@ -1,8 +1,8 @@
 """Crash points: named places at which a test has this very process killed.
 
-`reach("prepare-synced")` stands in the engine's code where a crash is most telling. If the environment variable
-DUCKRAFT_CRASH_POINT says `prepare-synced`, the process kills itself there by SIGKILL, so nothing is flushed and no
-`finally` runs; with `prepare-synced:3` it does so the third time it gets there, counted over all threads.
+`reach("decision-synced")` stands in the engine's code where a crash is most telling. If the environment variable
+DUCKRAFT_CRASH_POINT says `decision-synced`, the process kills itself there by SIGKILL, so nothing is flushed and no
+`finally` runs; with `decision-synced:3` it does so the third time it gets there, counted over all threads.
 
 Promises: every name that `reach()` is called with is in NAMES, so that tests can try each one. An unarmed `reach()` is
 one comparison (50 ns). Names that do not exist, or counts that are no numbers, end the process when it starts, since a
@@ -20,16 +20,9 @@ from collections.abc import Mapping
 VARIABLE = "DUCKRAFT_CRASH_POINT"
 
 NAMES: Mapping[str, str] = {
-    "prepare-begun": "a shard has been asked to prepare; nothing of it is in its log",
-    "prepare-appended": "a PREPARE was handed to the operating system, but is not durable",
-    "prepare-synced": "a PREPARE is durable; the coordinator has not heard of it",
-    "all-prepared": "the coordinator has every vote; the deciding shard has not been asked to decide",
     "decision-appended": "a COMMIT was handed to the operating system, but is not durable",
     "decision-synced": "a COMMIT is durable: the transaction is decided; nobody has heard of it",
-    "decision-applied": "the deciding shard has applied the transaction; the others have not been told",
-    "outcome-appended": "a COMMIT_PREPARED was handed to the operating system; it is not applied",
-    "outcome-applied": "a shard has applied a transaction that another one decided",
-    "abort-begun": "a transaction is to be rolled back; its shards have not been told",
+    "decision-applied": "a shard has applied the transaction; others may not have",
     "abort-appended": "an ABORT was handed to the operating system",
     "acknowledged": "the session knows that its transaction is committed",
     "definitions-committing": "a transaction that has changed definitions is about to commit",
@@ -41,8 +34,9 @@ NAMES: Mapping[str, str] = {
     "standby-saved": "a standby has saved a catalog of its source; it is not in force, nor is a pending change made",
     "standby-defined": "a standby's shards have made a pending change; its catalog says that they may not have",
     "standby-promoted": "the catalog is a standby's no longer; what the source had half done is as it was",
-    "recovery-replayed": "a shard has replayed its log; transactions in doubt are not resolved",
-    "recovery-resolved": "every transaction in doubt is resolved; the database is not open yet",
+    "migration-copied": "per-shard logs have been copied to a new WAL, which is not in force yet",
+    "migration-deleting": "the new WAL is in force; a file of the per-shard logs is about to be deleted",
+    "recovery-replayed": "a shard has replayed the WAL; the database is not open yet",
 }
 """Every crash point, with what has happened when it is reached. The order is that of a transaction's life."""
 

@@ -1,8 +1,7 @@
 """Transactions: ids, locks, and atomic commit across shards.
 
-- Two-phase commit is described in `protocol.py`. `coordinator.py` and `participant.py` are pure state machines, and
-  `transitions.py` is the participant's transition table. The decision is stored in one shard's WAL, so n shards need n
-  fsyncs. A separate decision log would add an fsync and another file that could be lost.
+- All shards share one WAL (`commit_log.py`), so a commit is one record however many shards it writes, and concurrent
+  commits share an fsync (`commit.py`). `local_wal.py` is the WAL of an embedded database, and `recovery.py` replays it.
 - Locks are taken first (`locks.py`, `waiting.py`, `deadlock.py`): on the schema, on a table's shard, and on the keys
   that a statement names. No conflict or duplicate key can therefore appear after a commit is logged, when it would be
   too late. Three locks cost 7 µs.
@@ -12,8 +11,7 @@
 - A prepared transaction (`prepared.py`) stores its operations and locks as rows of a shard. One commit inserts them,
   and another deletes them and applies the operations, so it pins no WAL. For a large transaction, both commits only
   refer to the operations already logged. Its DuckDB transactions stay open in between (`staged_writes.py`).
-- `store.py` is one shard as its transactions see it. A committing session also commits all waiting ones
-  (`group_commit.py`).
+- `store.py` is one shard as its transactions see it.
 - `memtable.py` holds what is committed in the WAL but not yet in DuckDB: simple rows, of which DuckDB commits a
   thousand almost as fast as one, and an open DuckDB transaction for other single statements. It is flushed when the
   shard is read or written in another way.

@@ -1,239 +1,155 @@
-"""A commit over several shards: runs the machines of two-phase commit against logs and DuckDB.
+"""The commit of a transaction, on one shard or several, embedded or in a cluster.
 
-The shards are in this process, so what the machines say to each other is carried at once, by the thread of the session
-that commits. What would become visible on one shard after another is held back until every shard is ready, and is then
-done inside the gate.
-Promises: as `protocol.py` asks of a driver. All shards commit or none, whatever fails; what nobody can know is said.
-Leaves to others: the rules (`coordinator.py`, `participant.py`), what a crash left behind (`recovery.py`).
+Each session appends its own WAL record, waits for the earlier commits of its shards, waits until the record is durable,
+and applies it. Records appended during one fsync or quorum wait share the next one.
+Promises: a transaction commits on all its shards or on none. Each shard applies commits one at a time, in WAL order.
+A paused shard delays only the commits that write to it.
+Leaves to others: durability (`commit_log.py`), checkpoints (`store.py`), replay (`recovery.py`).
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, suppress
-from typing import NoReturn
+import itertools
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager, suppress
+from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
-from ..storage.log import EntryKind
 from ..testing import crashpoints
-from .coordinator import Coordinator
-from .failures import behind, outcome_unknown
+from .failures import behind
 from .gate import CommitGate
-from .protocol import (
-    Append,
-    Apply,
-    CoordinatorEffect,
-    Decide,
-    Done,
-    Outcome,
-    ParticipantEffect,
-    Prepare,
-    Reply,
-    Resolved,
-    RollBack,
-    Send,
-    Sync,
-)
-from .recovery import APPENDED
-from .store import Applying, ShardStore
-from .transaction import Transaction
-from .writer import ShardWriter
 
-_SYNCED = {EntryKind.PREPARE: "prepare-synced", EntryKind.COMMIT: "decision-synced"}
+if TYPE_CHECKING:
+    from .commit_log import Wal
+    from .transaction import Transaction
+    from .writer import ShardWriter
+
+Applying = Callable[[Sequence[int]], AbstractContextManager[None]]
+"""Told which shards are about to change, for as long as they do."""
 
 
-def commit_everywhere(
-    stores: Mapping[int, ShardStore],
-    gate: CommitGate,
-    applying: Applying,
-    transaction: Transaction,
-    writers: Sequence[ShardWriter],
-) -> None:
-    """Commit on all these shards or on none. Raises errors.Error."""
-    with ExitStack() as held:
-        _Commit(stores, gate, applying, transaction, writers, held).run()
-    crashpoints.reach("acknowledged")
+class ShardMutex:
+    """Its holder has a shard to itself: commits in progress have ended, and new ones wait before they are logged."""
+
+    def __init__(self, admission: threading.Condition) -> None:
+        self.is_held = False
+        self.last_commit = threading.Lock()
+        """Locked until the shard's most recently logged commit has ended."""
+        self._admission = admission
+
+    def __enter__(self) -> None:
+        with self._admission:
+            self._admission.wait_for(lambda: not self.is_held)
+            self.is_held = True
+        try:
+            with self.last_commit:
+                pass
+        except BaseException:
+            self.__exit__()
+            raise
+
+    def __exit__(self, *_: object) -> None:
+        with self._admission:
+            self.is_held = False
+            self._admission.notify_all()
 
 
-class _Commit:
-    """One transaction's commit. held: gives up, in the end, the mutexes of the shards."""
+class CommitPipeline:
+    """That of one database. Safe for threads."""
 
-    def __init__(
-        self,
-        stores: Mapping[int, ShardStore],
-        gate: CommitGate,
-        applying: Applying,
-        transaction: Transaction,
-        writers: Sequence[ShardWriter],
-        held: ExitStack,
-    ) -> None:
-        self._stores = stores
+    def __init__(self, gate: CommitGate, applying: Applying) -> None:
         self._gate = gate
         self._applying = applying
-        self._transaction = transaction.log_id
-        self._enter = transaction.enter
-        self._writers = {writer.number: writer for writer in sorted(writers, key=lambda one: one.number)}
-        self._held = held
-        self._coordinator = Coordinator(
-            transaction.log_id, {number: writer.inline() for number, writer in self._writers.items()}
-        )
-        self._effects: deque[tuple[int, ParticipantEffect | CoordinatorEffect]] = deque()
-        self._applies: list[tuple[int, Apply]] = []
-        self._resolved: Resolved | None = None
-        self._failure: Error | None = None
-        self._asked_to_decide = False
+        self._admission = threading.Condition(threading.Lock())
+        self._sequences = itertools.count(1)
 
-    def run(self) -> None:
-        """From the first message to the outcome. Raises errors.Error unless it is committed."""
-        try:
-            self._run()
-        except Error:
-            raise
-        except BaseException:
-            self._give_up()
-            raise
+    def new_mutex(self) -> ShardMutex:
+        """The mutex for a new shard."""
+        return ShardMutex(self._admission)
 
-    def _run(self) -> None:
-        self._enter("prepare")
-        for number, writer in self._writers.items():
-            if writer.rows:
-                continue
-            with self._stores[number].mutex:
-                self._stores[number].memtable.flush()
-        for number in self._writers:
-            store = self._stores[number]
-            with store.books:
-                store.participant.begin(self._transaction)
-        self._effects.extend((0, effect) for effect in self._coordinator.commit())
-        self._carry_on()
-        if self._applies:
-            self._apply()
-            self._carry_on()
-        outcome = Outcome.UNKNOWN if self._resolved is None else self._resolved.outcome
-        if outcome is Outcome.COMMITTED:
-            for number in self._writers:
-                self._stores[number].keep_from.pop(self._transaction, None)
-                self._stores[number].checkpoint_if_due()
-            return
-        failure = self._failure or OperationalError(
-            self._resolved.reason if self._resolved else "no response"
-        )
-        if outcome is Outcome.UNKNOWN:
-            raise outcome_unknown(failure)
-        # Whatever was not known of the log that failed: nobody has decided to commit.
-        raise OperationalError(
-            f"transaction was rolled back: {failure.message}", sqlstate=failure.sqlstate, hint=failure.hint
-        )
-
-    def _give_up(self) -> None:
-        """The thread was interrupted. What may be decided cannot be taken back, and not be followed either."""
-        if self._asked_to_decide:
-            interrupted = OperationalError("a commit was interrupted")
-            for number in self._writers:
-                self._stores[number].fail(interrupted)
-            return
-        self._effects.clear()
-        self._effects.extend((0, effect) for effect in self._coordinator.abort("it was interrupted"))
-        self._carry_on()
-
-    def _carry_on(self) -> None:
-        """Carry messages and write entries until nothing is left to do but to apply."""
-        while self._effects:
-            number, effect = self._effects.popleft()
-            match effect:
-                case Send(to, message):
-                    if isinstance(message, Decide):
-                        crashpoints.reach("all-prepared")
-                        self._enter("decide")
-                        self._take_turn()
-                        self._asked_to_decide = True
-                    elif isinstance(message, Prepare):
-                        crashpoints.reach("prepare-begun")
-                    with self._stores[to].books:
-                        self._add(to, self._stores[to].participant.receive(message))
-                case Reply(message):
-                    if message.transaction == self._transaction:
-                        self._effects.extend((0, one) for one in self._coordinator.receive(message))
-                case Append():
-                    self._append(number, effect)
-                case Apply():
-                    self._applies.append((number, effect))
-                case RollBack():
-                    with suppress(Error):  # The session's connection is of no more use, and says so itself.
-                        self._writers[number].roll_back()
-                case Sync(up_to):
-                    self._stores[number].sync(up_to)
-                case Resolved():
-                    self._resolved = effect
-                    if effect.outcome is Outcome.ABORTED:
-                        crashpoints.reach("abort-begun")
-                case Done():
-                    pass
-
-    def _take_turn(self) -> None:
-        """From the decision on, no other commit of these shards may come between its entry and its changes."""
-        for number in self._writers:
-            self._held.enter_context(self._stores[number].mutex)
-
-    def _append(self, number: int, effect: Append) -> None:
-        store = self._stores[number]
-        if effect.kind is EntryKind.PREPARE:
-            store.keep_log(effect.transaction)  # A checkpoint may come before the participant hears of it.
-        try:
-            sequence = store.append(effect.kind, effect.transaction, effect.body)
-        except Error as error:
-            self._failure = self._failure or error
-            with store.books:
-                self._add(
-                    number, store.participant.not_logged(effect.transaction, effect.kind, error.message)
-                )
-            return
-        crashpoints.reach(APPENDED[effect.kind])
-        if effect.kind is EntryKind.ABORT:
-            store.keep_from.pop(effect.transaction, None)
-        if effect.sync:
+    def commit(self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
+        """Make the writes durable and visible. wal: None in memory. Raises errors.Error."""
+        transaction.enter("commit" if len(writers) == 1 else "decide")
+        for writer in writers:
+            if not writer.rows:
+                writer.store.memtable.flush()  # Before logging, a failure only aborts the transaction.
+        operations = {} if wal is None else {writer.number: writer.inline() for writer in writers}
+        mutexes = [writer.store.mutex for writer in writers]
+        may_be_logged = False
+        with (in_progress := threading.Lock()):
             try:
-                store.sync(sequence)
-            except Error as error:
-                self._failure = self._failure or error
-                with store.books:
-                    self._add(number, store.participant.log_failed(effect.transaction))
-                return
-            crashpoints.reach(_SYNCED[effect.kind])
-        with store.books:
-            self._add(number, store.participant.logged(effect.transaction, effect.kind, sequence))
+                with self._admission:
+                    self._admit(writers)
+                    may_be_logged = True
+                    if wal is None:
+                        sequence = next(self._sequences)
+                    else:
+                        sequence = wal.append_commit(transaction.log_id, operations, transaction.modes)
+                    earlier = [mutex.last_commit for mutex in mutexes]
+                    for mutex in mutexes:
+                        mutex.last_commit = in_progress
+                crashpoints.reach("decision-appended")
+                interrupt = _wait_for(earlier)
+                self._finish(wal, transaction, writers, sequence)
+            except BaseException as error:
+                if may_be_logged and not isinstance(error, Error):  # No later record may overtake this one.
+                    _fail(writers, OperationalError("a commit was interrupted"))
+                raise
+        crashpoints.reach("acknowledged")
+        if interrupt is not None:
+            raise interrupt
 
-    def _add(self, number: int, effects: Sequence[ParticipantEffect]) -> None:
-        self._effects.extend((number, effect) for effect in effects)
+    def _admit(self, writers: Sequence[ShardWriter]) -> None:
+        while any(writer.store.mutex.is_held for writer in writers):
+            self._admission.wait()
+        for writer in writers:
+            writer.store.check()
 
-    def _apply(self) -> None:
-        """Let all shards show the transaction at once. Raises errors.Error; then a shard has failed."""
-        if self._failure is not None:
-            # It is decided, and a log could not take note of that. Nobody may see it on a part of its shards.
-            for number in self._writers:
-                self._stores[number].fail(self._failure)
-            self._raise_committed(behind(self._failure))
-        self._enter("apply")
-        applies = sorted(self._applies, key=lambda one: one[0])
-        with self._applying([number for number, _ in applies]), self._gate.committing() as commit:
-            for number, apply in applies:
-                store, writer = self._stores[number], self._writers[number]
-                try:
-                    writer.apply(apply.sequence)
-                except Error as error:
-                    self._failure = error
-                    for other in self._writers:
-                        self._stores[other].fail(error)
+    def _finish(
+        self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter], sequence: int
+    ) -> None:
+        """Complete a logged commit that is next on all its shards."""
+        if wal is not None:
+            wal.wait(sequence)
+        crashpoints.reach("decision-synced")
+        if len(writers) > 1:
+            transaction.enter("apply")
+        try:
+            self._apply(writers, sequence)
+        except Error as error:
+            _fail(writers, error)
+            raise
+        if wal is not None:
+            wal.applied(sequence)
+
+    def _apply(self, writers: Sequence[ShardWriter], sequence: int) -> None:
+        for writer in writers:
+            if writer.store.failure is not None:
+                raise behind(writer.store.failure)
+            if not writer.rows:
+                with suppress(Error):  # `apply` retries this, but inside the gate.
+                    writer.store.memtable.flush()
+        with self._applying([writer.number for writer in writers]), self._gate.committing() as number:
+            for writer in writers:
+                writer.apply(sequence)
+                writer.committed = number
+                crashpoints.reach("decision-applied")
+
+
+def _wait_for(commits: Iterable[threading.Lock]) -> KeyboardInterrupt | None:
+    """Wait until these have ended. An interrupt is returned, because a logged commit has to finish."""
+    interrupt = None
+    for commit in commits:
+        while commit.locked():
+            try:
+                with commit:
                     break
-                writer.committed = commit
-                crashpoints.reach("decision-applied" if number == min(self._writers) else "outcome-applied")
-                with store.books:
-                    self._add(number, store.participant.applied(self._transaction))
-        if self._failure is not None:
-            self._raise_committed(self._failure)
+            except KeyboardInterrupt as error:
+                interrupt = error
+    return interrupt
 
-    def _raise_committed(self, error: Error) -> NoReturn:
-        for number in self._writers:  # It is committed: nobody is to say in a log that it was given up.
-            self._stores[number].keep_from.pop(self._transaction, None)
-        raise error
+
+def _fail(writers: Sequence[ShardWriter], error: Error) -> None:
+    for writer in writers:
+        writer.store.fail(error)

@@ -1,291 +1,156 @@
-"""Opening the shards of a database: their files follow their logs again, and no transaction is left in doubt.
+"""Crash recovery of an embedded database: each shard replays the commits that follow its last checkpoint.
 
-Each shard's file is as its last checkpoint left it; what its log has beyond that is run again. A transaction that a
-shard had prepared, and of whose outcome it knows nothing, ends as the log of its deciding shard says.
-Promises: after `recover` every transaction has happened on all its shards or on none. Opening twice, or a crash on the
-way, changes nothing about that. An index that does not take the rows of an entry is dropped, as a commit is true when
-the log has it, and an index has nothing that is not in its table.
+Promises: afterwards every transaction is on all its shards or on none. Nothing is logged, so a crash during recovery
+changes nothing. An index that rejects committed rows is dropped, because it holds nothing that its table lacks.
 Leaves to others: the files (`storage`), the catalog (`running/defining/recovery.py`).
 """
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, closing, suppress
+from typing import NamedTuple
 
-from ..errors import CatalogFileError, Error, LogDamagedError, invariant
+from ..errors import Error, LogDamagedError
 from ..storage import duck, settings, shard
-from ..storage.log import Entry, EntryKind, ShardLog
+from ..storage.log import EntryKind
 from ..storage.operations import Operation, apply, joined, of_commit
 from ..testing import crashpoints
 from . import records
 from .expression_indexes import ExpressionIndex, indexes_refusing
-from .protocol import Append, Apply, ParticipantEffect, Send, Sync
+from .local_wal import LocalPart, LocalWal, unlisted_shard
 from .store import ShardStore
 
-APPENDED: Mapping[EntryKind, str] = {
-    EntryKind.PREPARE: "prepare-appended",
-    EntryKind.COMMIT: "decision-appended",
-    EntryKind.COMMIT_PREPARED: "outcome-appended",
-    EntryKind.ABORT: "abort-appended",
-}
-"""The crash point behind each kind of entry of two-phase commit."""
-
-_ENTRIES_TOGETHER = 256
-"""How many commits are made one transaction of DuckDB when they are run again."""
+_BATCH_COMMITS = 1024
+_BATCH_BYTES = 4 << 20
+"""The limits of what a shard replays in one DuckDB transaction."""
 
 
-def recover(stores: Mapping[int, ShardStore], instance: duck.Connection) -> list[ExpressionIndex]:
-    """Bring every shard up to its log and resolve what is in doubt. Raises errors.Error.
+class _Commit(NamedTuple):
+    """One shard's part of a commit. earlier: the sequences of its OPERATIONS. last: those in the COMMIT itself."""
 
-    Gives the indexes that a shard has lost for it, which the others may still have.
+    sequence: int
+    earlier: Sequence[int]
+    last: bytes
+
+
+def recover(
+    wal: LocalWal, stores: Mapping[int, ShardStore], instance: duck.Connection
+) -> list[ExpressionIndex]:
+    """Bring every shard up to the end of the WAL. Raises errors.Error.
+
+    Returns the indexes that a shard had to drop, which other shards may still have.
     """
-    dropped: list[ExpressionIndex] = []
     for store in stores.values():
-        if isinstance(store.log, ShardLog):
-            _Replay(store, store.log, instance, dropped).run()
+        store.read_applied()
+    applied = {number: store.applied for number, store in stores.items()}
+    wal.check_files(applied)
+    with ExitStack() as stack:
+        replays = {
+            number: _Replay(store, wal.shard_log(number), stack.enter_context(closing(instance.cursor())))
+            for number, store in stores.items()
+        }
+        for number, commit in _missing_commits(wal, applied):
+            wal.retain(number, min(commit.earlier, default=commit.sequence))
+            replays[number].add(commit)
+        for replay in replays.values():
+            replay.flush()
             crashpoints.reach("recovery-replayed")
-    _resolve(stores, instance, dropped)
-    crashpoints.reach("recovery-resolved")
-    return dropped
+    return [index for replay in replays.values() for index in replay.dropped]
 
 
-def settle_outcomes(stores: Mapping[int, ShardStore]) -> None:
-    """Make outcomes durable that nobody waited for, so that no shard has to remember its decisions any longer.
-
-    Those of a shard whose log has failed stay as they are. The caller may hold the mutex of any shard.
-    """
-    sent: deque[Send] = deque()
-    for store in list(stores.values()):
-        if store.log is None:
+def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[tuple[int, _Commit]]:
+    """The commits that the shard files lack, each with its shard."""
+    earlier: dict[tuple[str, int], list[int]] = {}
+    for entry in wal.log:
+        if entry.kind not in (EntryKind.OPERATIONS, EntryKind.COMMIT):
             continue
-        with suppress(Error):
-            store.sync(store.log.last_sequence)
-        with store.books:
-            effects = store.participant.synced(store.log.durable_sequence)
-        sent.extend(effect for effect in effects if isinstance(effect, Send))
-    for send in sent:
-        receiver = stores[send.to]
-        with receiver.books:
-            receiver.participant.receive(send.message)
+        for number, operations in records.decode(entry.body).items():
+            if number not in applied:
+                raise unlisted_shard(wal.path)
+            is_missing = entry.sequence > applied[number]
+            wal.shard_log(number).note(entry.sequence, len(operations) if is_missing else 0)
+            if entry.kind is EntryKind.OPERATIONS:
+                earlier.setdefault((entry.transaction, number), []).append(entry.sequence)
+                continue
+            sequences = earlier.pop((entry.transaction, number), ())
+            if is_missing:
+                yield number, _Commit(entry.sequence, sequences, operations)
 
 
 class _Replay:
-    """Runs again what a shard's log has and its file lacks. dropped: gets the indexes that were in the way."""
+    """Replays one shard's commits in batches. dropped: the indexes that rejected committed rows."""
 
-    def __init__(
-        self, store: ShardStore, log: ShardLog, instance: duck.Connection, dropped: list[ExpressionIndex]
-    ) -> None:
+    def __init__(self, store: ShardStore, log: LocalPart, connection: duck.Connection) -> None:
+        self.dropped: list[ExpressionIndex] = []
         self._store = store
         self._log = log
-        self._dropped = dropped
-        self._connection = instance.cursor()
-        self._open: list[Apply] = []
-        """What is run in the DuckDB transaction that is open; none is if this is empty."""
-        self._inserts: list[Operation] = []
-        """Of these, what is run together with what comes next."""
-        settings.settle(self._connection)
-        shard.use(self._connection, store.number)
+        self._connection = connection
+        self._batch: list[_Commit] = []
+        self._batch_bytes = 0
+        settings.settle(connection)
+        shard.use(connection, store.number)
 
-    def run(self) -> None:
-        """All entries, in order. Raises errors.Error."""
-        store, log = self._store, self._log
-        store.applied = shard.last_applied(self._connection, store.number)
-        _check_fits(store.number, log, store.applied)
+    def add(self, commit: _Commit) -> None:
+        """Take the next commit. Raises errors.Error."""
+        self._batch.append(commit)
+        self._batch_bytes += len(commit.last)
+        if len(self._batch) >= _BATCH_COMMITS or self._batch_bytes >= _BATCH_BYTES:
+            self.flush()
+
+    def flush(self) -> None:
+        """Apply the commits taken so far. Raises errors.Error."""
+        batch, self._batch, self._batch_bytes = self._batch, [], 0
+        if batch:
+            self._apply(batch)
+
+    def _apply(self, batch: Sequence[_Commit]) -> None:
         try:
-            for entry in log.entries(log.first_sequence - 1):
-                done = store.participant.recover(entry)
-                if done is not None and done.sequence > store.applied:
-                    self.apply(done, entry)
-            self.commit()
-        finally:
-            self._connection.close()
-
-    def apply(self, effect: Apply, entry: Entry | None = None) -> None:
-        """Run a transaction's operations. Raises errors.Error.
-
-        entry: the one that is being read, which may have them.
-        """
-        self._open.append(effect)
-        try:
-            self._run(effect, entry)
+            self._commit(batch)
         except Error as error:
-            self._one_by_one(error)
-        if len(self._open) >= _ENTRIES_TOGETHER:
-            self.commit()
-
-    def commit(self) -> None:
-        """Commit what was run. Raises errors.Error."""
-        if not self._open:
-            return
-        try:
-            self._commit()
-        except Error as error:
-            self._one_by_one(error)
-
-    def _run(self, effect: Apply, entry: Entry | None, without: Sequence[ExpressionIndex] = ()) -> None:
-        """without: indexes that it does not make."""
-        if len(self._open) == 1:
-            duck.execute(self._connection, "BEGIN")
-        for operation in self._operations(effect, entry):
-            if any(index.is_defined_by(operation.sql) for index in without):
-                continue
-            if operation.head:
-                self._inserts.append(operation)
-            else:
-                self._insert()
-                apply(self._connection, operation)
-
-    def _insert(self) -> None:
-        for operation in joined(self._inserts):
-            apply(self._connection, operation)
-        self._inserts.clear()
-
-    def _commit(self) -> None:
-        self._insert()
-        last = self._open[-1].sequence
-        duck.execute(self._connection, "COMMIT")
-        self._store.applied = last
-        self._open = []
-
-    def _one_by_one(self, error: Error) -> None:
-        """Run the open ones again, each in a transaction of its own, as they were run at first.
-
-        DuckDB cannot do everything in one that it did in several, such as index a column whose rows have just changed.
-        """
-        again = self._open
-        self._roll_back()
-        for effect in again:
-            self._open = [effect]
-            try:
-                self._run(effect, None)
-                self._commit()
-            except Error as failed:
-                if self._drop_indexes(effect):
-                    continue
+            self._roll_back()
+            # DuckDB cannot do everything in one transaction that it did in several, such as index updated rows.
+            if half := len(batch) // 2:
+                self._apply(batch[:half])
+                self._apply(batch[half:])
+            elif not self._drop_indexes(batch):
                 raise LogDamagedError(
-                    f"could not replay WAL record {effect.sequence} of {shard.alias(self._store.number)}: "
-                    f"{failed.message}",
+                    f"could not replay WAL record {batch[0].sequence} of {shard.alias(self._store.number)}: "
+                    f"{error.message}",
                     hint="The record does not match the shard file. Restore the directory from a backup.",
-                    detail=f"When replayed in a batch: {error.message}",
                 ) from None
 
-    def _drop_indexes(self, effect: Apply) -> bool:
-        """Run one again without the indexes that do not take its rows; whether that was all it needed."""
+    def _drop_indexes(self, batch: Sequence[_Commit]) -> bool:
+        """Retry without the indexes that reject the rows; whether that succeeded."""
         try:
-            self._roll_back()
-            self._open = [effect]
-            self._run(effect, None)
-            self._insert()
+            self._run(batch)
             refusing = indexes_refusing(self._connection, self._store.number)
             self._roll_back()
             for index in refusing:
                 duck.execute(self._connection, f"DROP INDEX IF EXISTS {index.qualified}")
-            self._open = [effect]
-            self._run(effect, None, refusing)
-            self._commit()
+            self._commit(batch, refusing)
         except Error:
             return False
-        self._dropped += refusing
+        self.dropped += refusing
         return True
 
+    def _commit(self, batch: Sequence[_Commit], without: Sequence[ExpressionIndex] = ()) -> None:
+        self._run(batch, without)
+        duck.execute(self._connection, "COMMIT")
+        self._store.applied = batch[-1].sequence
+
+    def _run(self, batch: Sequence[_Commit], without: Sequence[ExpressionIndex] = ()) -> None:
+        """without: indexes that are not created."""
+        duck.execute(self._connection, "BEGIN")
+        for operation in joined(self._operations(batch)):
+            if not any(index.is_defined_by(operation.sql) for index in without):
+                apply(self._connection, operation)
+
+    def _operations(self, batch: Sequence[_Commit]) -> Iterator[Operation]:
+        for commit in batch:
+            yield from of_commit((self._log.read(sequence).body for sequence in commit.earlier), commit.last)
+
     def _roll_back(self) -> None:
-        """Begin anew, whatever has failed."""
-        self._open = []
-        self._inserts.clear()
-        with suppress(Error):  # A COMMIT that failed has ended it.
+        with suppress(Error):  # A failed COMMIT has already ended the transaction.
             duck.clean_up(self._connection, "ROLLBACK")
         settings.settle(self._connection)
-
-    def close(self) -> None:
-        """Give up the connection."""
-        self._connection.close()
-
-    def _operations(self, effect: Apply, entry: Entry | None) -> Iterator[Operation]:
-        if entry is None or entry.sequence != effect.operations_at:
-            entry = self._log.read(effect.operations_at)
-        return of_commit(self._earlier(effect), _operations_in(entry))
-
-    def _earlier(self, effect: Apply) -> Iterator[bytes]:
-        """The operations that a transaction logged before its COMMIT or PREPARE."""
-        if effect.operations_from == effect.operations_at:
-            return
-        for found in self._log.entries(effect.operations_from - 1):
-            if found.sequence >= effect.operations_at:
-                return
-            if found.transaction == effect.transaction:
-                yield _operations_in(found)
-
-
-def _operations_in(entry: Entry) -> bytes:
-    """The encoded operations in an entry. Raises LogDamagedError."""
-    match entry.kind:
-        case EntryKind.OPERATIONS:
-            return entry.body
-        case EntryKind.COMMIT:
-            return records.decode_commit(entry.body).operations
-        case EntryKind.PREPARE:
-            return records.decode_prepare(entry.body).operations
-        case _:
-            return b""
-
-
-def _resolve(
-    stores: Mapping[int, ShardStore], instance: duck.Connection, dropped: list[ExpressionIndex]
-) -> None:
-    """Let the shards ask each other for the outcome of what they have prepared."""
-    todo: deque[tuple[int, ParticipantEffect]] = deque()
-    for number, store in stores.items():
-        todo.extend((number, effect) for effect in store.participant.tick())
-    while todo:
-        number, effect = todo.popleft()
-        store = stores[number]
-        followed: tuple[ParticipantEffect, ...] = ()
-        match effect:
-            case Send(to, message):
-                number = to
-                followed = stores[to].participant.receive(message)
-            case Append(kind, transaction, body, sync):
-                sequence = store.append(kind, transaction, body)
-                crashpoints.reach(APPENDED[kind])
-                if sync:
-                    store.sync(sequence)
-                followed = store.participant.logged(transaction, kind, sequence)
-            case Apply():
-                if isinstance(store.log, ShardLog):
-                    replay = _Replay(store, store.log, instance, dropped)
-                    replay.apply(effect)
-                    replay.commit()
-                    replay.close()
-                crashpoints.reach("outcome-applied")
-                followed = store.participant.applied(effect.transaction)
-            case Sync(up_to):
-                store.sync(up_to)
-                followed = store.participant.synced(up_to)
-            case _:
-                pass  # Nobody waits for a reply, and nothing is open that could be rolled back.
-        todo.extend((number, one) for one in followed)
-    invariant(
-        not any(store.participant.in_doubt() for store in stores.values()),
-        "every transaction in doubt is resolved when the shards are opened",
-    )
-
-
-def _check_fits(number: int, log: ShardLog, applied: int) -> None:
-    """Refuse a file and a log that are not of one time. Raises CatalogFileError."""
-    name = shard.alias(number)
-    if applied > log.last_sequence:
-        raise CatalogFileError(
-            f"the file of {name} is newer than its WAL: the file is at record {applied}, but the WAL ends at "
-            f"{log.last_sequence}",
-            hint="Part of the directory was restored from an older copy. Restore the whole directory from one "
-            "backup.",
-        )
-    if applied + 1 < log.first_sequence:
-        raise CatalogFileError(
-            f"the file of {name} is older than its WAL: the file is at record {applied}, but the WAL begins "
-            f"at {log.first_sequence}",
-            hint="Part of the directory was restored from an older copy. Restore the whole directory from one "
-            "backup.",
-        )

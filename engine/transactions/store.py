@@ -5,31 +5,25 @@ The file changes only by checkpoints. Each notes in it which entry the shard has
 known what is missing.
 Promises: commits are applied in the order of the log. After an fsync that failed the shard takes no more changes until
 the database is opened again.
-Leaves to others: commits of this shard (`group_commit.py`) and of several (`commit.py`), what a crash left behind
-(`recovery.py`).
+Leaves to others: commits (`commit.py`), what a crash left behind (`recovery.py`).
 """
 
 from __future__ import annotations
 
-import itertools
-import threading
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 from ..catalog.model import REFERENCE_SHARD
-from ..errors import Error, OperationalError
+from ..errors import Error, InternalError, OperationalError
 from ..storage import duck, interruption, shard
 from ..storage.log import EntryKind
 from ..testing import crashpoints
 from ..types import Parameters
+from .commit import ShardMutex
 from .commit_log import CommitLog
 from .failures import REOPEN, behind
-from .gate import CommitGate
-from .gathering import Crowd
-from .group_commit import GroupCommit
 from .memtable import Memtable
-from .participant import Participant
 from .staged_writes import StagedWrites
 from .write_set import WriteSet
 
@@ -44,17 +38,13 @@ KEPT_TEXTS = 128
 LONGEST_KEPT_TEXT = 8192
 """How many texts are kept parsed, and how many characters the longest of them has."""
 
-Applying = Callable[[Sequence[int]], AbstractContextManager[None]]
-"""Told which shards are about to change, for as long as they do."""
-
 
 class ShardStore:
     """Shared by all sessions. Safe for threads.
 
-    number: of the shard. log: None for a database in memory. applying: told of each change. settle_outcomes: makes the
-    shards tell each other which decisions nobody will ask for any more. crowd: those who commit on any shard.
-    commits: how many were applied since the shard was opened. mutex: held by whoever commits on the shard, or writes a
-    checkpoint. failure: why the shard takes no more changes until the database is opened again; None while all is well.
+    number: of the shard. log: None for a database in memory. mutex: excludes commits, as for a checkpoint. commits: how
+    many were applied since the shard was opened. failure: why the shard takes no more changes until the database is
+    opened again; None while all is well.
     """
 
     def __init__(
@@ -62,44 +52,31 @@ class ShardStore:
         number: int,
         log: CommitLog | None,
         instance: duck.Connection,
-        gate: CommitGate,
-        applying: Applying,
-        settle_outcomes: Callable[[], None],
+        mutex: ShardMutex,
         staged: StagedWrites,
-        crowd: Crowd | None = None,
     ) -> None:
         self.number = number
         self.log = log
         self.commits = 0
-        self.mutex = threading.Lock()
+        self.mutex = mutex
         self.failure: Error | None = None
-        self.participant = Participant(number)
-        self.books = threading.Lock()
-        """Held while `participant` is asked or told something."""
-        self.keep_from: dict[str, int] = {}
-        """By transaction without an outcome, the first entry of the log that is still needed for it."""
+        self.uncommitted: set[str] = set()
+        """The open transactions that have logged operations for this shard."""
+        self.checkpoint_tried_at = 0
+        """The shard's last sequence at its latest automatic checkpoint, successful or not."""
         self.applied = 0
         """The sequence of the last entry that was applied."""
         self._instance = instance
-        self._settle_outcomes = settle_outcomes
         self._staged = staged
-        self.appending: AbstractContextManager[object] = nullcontext()
-        """Held while commits are put into the log that are applied together."""
-        self.need_not_wait: Callable[[int], None] = lambda _: None
-        """Told of the sequence of each commit that waits for no other node."""
-        self.on_applied: Callable[[int], None] = lambda _: None
-        """Told of the sequence of each commit of this shard alone that can be seen."""
         self._statements: OrderedDict[str, duck.Statement | None] = OrderedDict()
         self._due_bytes = CHECKPOINT_BYTES
         self._due_sequence = CHECKPOINT_ENTRIES if log is None else log.last_sequence + CHECKPOINT_ENTRIES
-        self._numbers = itertools.count(1)
         self._copies = 0
         """How many copies are made of the shard's file now."""
         self._backups = 0
         self.overrun_backups = 0
         """How often its file may have changed under a backup."""
         self.memtable = Memtable(instance, number, self._note_applied, has_log=log is not None)
-        self.group = GroupCommit(self, gate, applying, crowd)
 
     def read_applied(self) -> None:
         """Find out how far the shard's file has come. Raises errors.Error."""
@@ -132,37 +109,29 @@ class ShardStore:
         """Take no more changes, for the first such reason, until the database is opened again."""
         self.failure = self.failure or error
 
-    def append(self, kind: EntryKind, transaction: str, body: bytes | Sequence[bytes]) -> int:
-        """Put an entry into the log, not yet durable; without a log it is only numbered. Raises errors.Error."""
+    def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
+        """As `CommitLog.append`."""
         self.check()
-        return next(self._numbers) if self.log is None else self.log.append(kind, transaction, body)
-
-    def sync(self, sequence: int) -> None:
-        """Make the entries up to this one durable. Raises errors.Error; the shard has failed then, if its log has."""
         if self.log is None:
-            return
-        try:
-            self.log.sync(sequence)
-        except Error as error:
-            if self.log.fails_for_good:
-                self.fail(error)
-            raise
+            raise InternalError("an in-memory shard has no WAL")
+        return self.log.append(kind, transaction, body)
 
     def keep_log(self, transaction: str) -> None:
-        """Whatever comes into the log from now on is needed for a transaction, until it has an outcome."""
-        if self.log is not None:
-            self.keep_from.setdefault(transaction, self.log.last_sequence + 1)
+        """A transaction is about to log operations, which the WAL retains until its commit or `abort`."""
+        self.uncommitted.add(transaction)
 
     def abort(self, transaction: str) -> None:
         """Say in the log that a transaction came to nothing. Never raises: without an outcome it did so too."""
-        if self.keep_from.pop(transaction, None) is not None:
+        if transaction in self.uncommitted:
+            self.uncommitted.discard(transaction)
             with suppress(Error):
                 self.append(EntryKind.ABORT, transaction, b"")
+                crashpoints.reach("abort-appended")
 
     def apply(
         self, connection: duck.Connection, sequence: int, staged: duck.Connection | None = None
     ) -> None:
-        """Commit an open DuckDB transaction as the entry of this sequence. The caller holds `mutex` and is in the gate.
+        """Commit an open DuckDB transaction as the entry of this sequence. Called in WAL order, inside the gate.
 
         staged: a second transaction that belongs to the same entry. No checkpoint can come between the two.
         Raises errors.Error; then the shard has failed, since its file no longer follows its log.
@@ -225,8 +194,7 @@ class ShardStore:
         connection = self._instance.cursor()
         try:
             if self.log is not None:
-                self.sync(self.log.last_sequence)
-                self.log.check_space()
+                self.log.prepare_checkpoint()
             with interruption.undisturbed():
                 if self.log is not None:
                     self._note(connection)
@@ -241,11 +209,8 @@ class ShardStore:
             connection.close()
         crashpoints.reach("checkpoint-written")
         if self.log is not None:
-            floor = self._truncate_before()
-            if floor <= self.applied:
-                self._settle_outcomes()
-                floor = self._truncate_before()
-            self.log.truncate(min([floor, *self.keep_from.values()]))
+            self._postpone_checkpoint(0, self.log.last_sequence)
+            self.log.checkpointed(self.applied)
             crashpoints.reach("log-truncated")
         return True
 
@@ -256,39 +221,36 @@ class ShardStore:
             shard.note_applied(connection, self.number, self.applied)
         shard.forget_applied(connection, self.number, self.applied)
 
-    def _truncate_before(self) -> int:
-        """The sequence before which the log is not needed for what is over or prepared."""
-        with self.books:
-            return self.participant.truncate_before(self.applied)
-
-    def checkpoint_if_due(self) -> None:
-        """After so much was logged, opening the database should not have to do it all again. The caller holds `mutex`.
-
-        If it cannot be done now it is tried again later: nothing is lost meanwhile but time.
-        """
+    @property
+    def is_checkpoint_due(self) -> bool:
+        """Whether so much was logged that recovery would be slow."""
         log = self.log
         if log is None or (log.size_bytes < self._due_bytes and log.last_sequence < self._due_sequence):
-            return
-        if self._staged.defers_checkpoint():
-            return
-        done = False
-        with suppress(Error):
-            done = self._checkpoint()
-        part = 1 if done else _AGAIN_PART
-        self._due_bytes = log.size_bytes + CHECKPOINT_BYTES // part
-        self._due_sequence = log.last_sequence + CHECKPOINT_ENTRIES // part
+            return False
+        return not self._staged.defers_checkpoint()
+
+    def try_checkpoint(self) -> None:
+        """Write an automatic checkpoint; one that fails is due again soon. The caller holds `mutex`."""
+        if self.log is not None:
+            self.checkpoint_tried_at = self.log.last_sequence
+            self._postpone_checkpoint(self.log.size_bytes, self.log.last_sequence, _AGAIN_PART)
+            with suppress(Error):
+                self._checkpoint()
+
+    def _postpone_checkpoint(self, size_bytes: int, sequence: int, part: int = 1) -> None:
+        self._due_bytes = size_bytes + CHECKPOINT_BYTES // part
+        self._due_sequence = sequence + CHECKPOINT_ENTRIES // part
 
     def close(self) -> None:
-        """Give up the connections and the log. Raises errors.Error; then DuckDB must write no file any more."""
+        """Give up the connections. Raises errors.Error; then DuckDB must write no file any more."""
         self._staged.discard()
         self.memtable.close()
         if self.log is not None:
-            with self.mutex:  # A commit that is on its way is noted, too, or the log refuses it.
-                self.log.close()
+            with self.mutex:  # A commit that is on its way is noted, too.
                 self._note(self._instance)
 
     def keep(self, rows: WriteSet, sequence: int) -> None:
-        """Take rows into the memtable whose entry has this sequence. The caller holds `mutex` and is in the gate."""
+        """Take rows into the memtable whose entry has this sequence. Called in WAL order, inside the gate."""
         self.memtable.add(rows, sequence)
         self.commits += 1
 

@@ -1,8 +1,8 @@
 """The transactions of a database: what they share, how one begins and ends.
 
 Promises: a transaction ends everywhere or nowhere. Its locks are given up when it has ended, never before. After one
-whose outcome nobody knows, its shards take no changes and no locks until the database is opened again.
-Leaves to others: what it does between (`running`), the commit on one shard (`store.py`) and on several (`commit.py`).
+whose outcome nobody knows, an embedded database takes no changes and no locks until it is opened again.
+Leaves to others: what it does between (`running`), the commit itself (`commit.py`).
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence, Set
 from contextlib import AbstractContextManager, nullcontext, suppress
-from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
@@ -20,10 +19,10 @@ from ..errors import Error, OperationalError, SerializationError
 from ..sql.isolation import Isolation
 from ..storage import duck, interruption
 from ..storage.shard import alias
+from .commit import CommitPipeline
 from .commit_holds import CommitHolds
 from .expression_indexes import ExpressionIndex, check_new_rows
 from .gate import CommitGate
-from .gathering import Crowd
 from .ids import TransactionIds
 from .locks import Mode, Resource, rows_on
 from .lull import Lull
@@ -35,7 +34,8 @@ from .waiting import IfTaken, Locks
 from .watches import Watches
 
 if TYPE_CHECKING:
-    from .commit_log import ClusterLog, CommitLog
+    from .commit_log import ClusterLog, Wal
+    from .local_wal import LocalWal
     from .store import ShardStore
     from .writer import ShardWriter
 
@@ -101,6 +101,8 @@ class Transactions:
         self._counting = Lock()
         self.cluster_log: ClusterLog | None = None
         """Where all shards of this node keep their commits, if it belongs to a cluster."""
+        self.local_wal: LocalWal | None = None
+        """The same for an embedded database with a directory."""
         self.indexes_written: Callable[[Transaction], Sequence[ExpressionIndex]] = lambda _: ()
         """Gives the indexes that may refuse what a transaction has written."""
         self.definitions: Undo | None = None
@@ -108,22 +110,20 @@ class Transactions:
         self.closed_tables: Callable[[], Set[tuple[str, str]]] = frozenset
         """Gives the keys of the tables that show what is not committed."""
         self.is_standby: Callable[[], bool] = lambda: False
-        self._applying = applying
-        self._crowd = Crowd()
+        self._pipeline = CommitPipeline(self.gate, applying)
         self._ids = TransactionIds()
 
-    def add_shard(self, number: int, log: CommitLog | None, instance: duck.Connection) -> ShardStore:
-        """A shard that was attached takes part from now on."""
-        # Late, as what commits: without a shard there is nothing to commit, and the two phases take long to load.
-        from .recovery import settle_outcomes
-        from .store import ShardStore
+    @property
+    def wal(self) -> Wal | None:
+        """The WAL; None for a database in memory."""
+        return self.cluster_log or self.local_wal
 
-        settle = partial(settle_outcomes, self.stores)
-        store = ShardStore(number, log, instance, self.gate, self._applying, settle, self.staged, self._crowd)
-        if self.cluster_log is not None:
-            store.appending = self.cluster_log.appending
-            store.need_not_wait = self.cluster_log.need_not_wait
-            store.on_applied = self.cluster_log.applied
+    def add_shard(self, number: int, instance: duck.Connection) -> ShardStore:
+        """A shard that was attached takes part from now on."""
+        from .store import ShardStore  # Late: a database without shards opens faster.
+
+        log = None if self.wal is None else self.wal.shard_log(number)
+        store = ShardStore(number, log, instance, self._pipeline.new_mutex(), self.staged)
         self.stores[number] = store
         return store
 
@@ -142,7 +142,7 @@ class Transactions:
         """
         from .recovery import recover
 
-        return recover(self.stores, instance)
+        return [] if self.local_wal is None else recover(self.local_wal, self.stores, instance)
 
     def checkpoint(self) -> None:
         """Bring every shard's file up to its log.
@@ -252,19 +252,25 @@ class Transactions:
             transaction.state = State.COMMITTING
             if writers:
                 with nullcontext() if transaction.is_decided else self.holds.committing():
-                    self._commit(transaction, writers)
+                    self._pipeline.commit(self.wal, transaction, writers)
         except Error as error:
             if error.outcome_known:
                 self.roll_back(transaction)
             else:
-                self.leave_in_doubt(transaction, [writer.number for writer in writers], error)
+                self._leave_in_doubt(transaction, error)
             raise
         for writer in writers:
             writer.finish()
-            writer.store.keep_from.pop(transaction.log_id, None)
+            writer.store.uncommitted.discard(transaction.log_id)
             transaction.sequence = max(transaction.sequence, writer.sequence)
         transaction.committed = True
-        self._end(transaction)
+        try:
+            if self.local_wal is not None:  # A node has a thread for this (`replication/replica.py`).
+                for writer in writers:
+                    if writer.store.is_checkpoint_due:
+                        self._checkpoint_automatically(self.local_wal, writer.store)
+        finally:
+            self._end(transaction)
         for writer in writers:
             writer.store.memtable.flush_if_due()
         if self.cluster_log is not None and transaction.sequence:
@@ -287,30 +293,17 @@ class Transactions:
         transaction.writers, transaction.locked, transaction.log_id = {}, [], self._ids.next()
         return part
 
-    def _commit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
-        is_asynchronous = self.is_asynchronous(transaction)
-        if len(writers) == 1:
-            transaction.enter("commit")
-            writers[0].store.group.commit(writers[0], is_asynchronous=is_asynchronous)
-        elif self.cluster_log is not None:
-            from .together import commit_together
-
-            commit_together(
-                self.cluster_log,
-                self.gate,
-                self._applying,
-                transaction,
-                writers,
-                is_asynchronous=is_asynchronous,
-            )
-        else:
-            from .commit import commit_everywhere
-
-            commit_everywhere(self.stores, self.gate, self._applying, transaction, writers)
-
-    def is_asynchronous(self, transaction: Transaction) -> bool:
-        """Whether the commit of a transaction waits for no other node of a cluster."""
-        return self.cluster_log is not None and self.cluster_log.is_asynchronous(transaction.modes)
+    def _checkpoint_automatically(self, wal: LocalWal, store: ShardStore) -> None:
+        """Checkpoint a busy shard, and the idle ones that have retained the WAL since its previous checkpoint."""
+        with store.mutex:
+            if not store.is_checkpoint_due:
+                return
+            previous = store.checkpoint_tried_at
+            store.try_checkpoint()
+        for number in wal.retaining(previous):
+            if (idle := self.stores[number]) is not store:
+                with idle.mutex:
+                    idle.try_checkpoint()
 
     def roll_back(self, transaction: Transaction) -> None:
         """Undo what it has done on every shard. Raises errors.Error."""
@@ -325,11 +318,11 @@ class Transactions:
         if failure is not None:
             raise failure
 
-    def leave_in_doubt(self, transaction: Transaction, shards: Sequence[int], error: Error) -> None:
-        """Nobody knows whether it was committed: only what is in memory goes. The logs stay as they are until the
+    def _leave_in_doubt(self, transaction: Transaction, error: Error) -> None:
+        """Nobody knows whether it was committed: only what is in memory goes. The WAL stays as it is until the
         database is opened again and learns what became of it.
 
-        shards: the numbers of those that it has changed. Others wait for its locks no longer, but take none there.
+        Others wait for its locks no longer, but can take none, because the WAL has failed.
         In a cluster the replay applies it if it is committed after all, so here it is over.
         """
         self.watches.end()
@@ -337,8 +330,8 @@ class Transactions:
             self.roll_back(transaction)
             return
         transaction.state = State.IN_DOUBT
-        for number in shards:
-            self.stores[number].fail(error)
+        for store in list(self.stores.values()):
+            store.fail(error)
         for writer in transaction.writers.values():
             with suppress(Error):
                 writer.roll_back()

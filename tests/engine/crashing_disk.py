@@ -20,7 +20,7 @@ import pytest
 _SECTOR_BYTES = 64
 """Less than those of real disks have, since the files are small, too."""
 _SYNCS = ("fsync", "fdatasync")
-_CHANGES = ("mkdir", "open", "rename", "unlink", "pwritev", "pwrite", "ftruncate", *_SYNCS)
+_CHANGES = ("mkdir", "open", "rename", "replace", "unlink", "pwritev", "pwrite", "ftruncate", *_SYNCS)
 _DIRECTORY = -1
 
 

@@ -17,6 +17,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.shard_files import ShardFiles
 from duckraft.engine.session import Session
+from duckraft.engine.storage.log import SegmentedLog
 
 _CAPABILITY_VERSION = 0x20080522
 _IGNORE_FILE_MODES = 0b110
@@ -119,8 +120,15 @@ def obeying_file_modes() -> Iterator[None]:
         assert libc.capset(header, sets) == 0
 
 
+def wal_of(database: Database) -> SegmentedLog:
+    """The WAL of an embedded database."""
+    wal = database.gateway.transactions.local_wal
+    assert wal is not None
+    return wal.log
+
+
 def lose_last_entry(log: Path) -> None:
-    """What a power cut may do to the log of a shard whose last entry was never synced."""
+    """What a power cut may do to a WAL whose last entry was never synced."""
     (path,) = log.glob("*.log")
     data = path.read_bytes()
     path.write_bytes(data[: data.rindex(b"\xd7ent")])

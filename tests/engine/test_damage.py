@@ -18,14 +18,15 @@ from duckraft.engine.errors import (
     LogDamagedError,
     MissingShardFileError,
 )
-from duckraft.engine.storage.log import ShardLog
 
-from .damage import error_of, make, refusal, run_python, values, values_in
+from .damage import error_of, make, refusal, run_python, values, values_in, wal_of
 
 pytestmark = pytest.mark.slow
 
 BEFORE = {1: 0, 2: 0, 101: 0, 102: 0}
 AFTER = {1: 3, 2: 0, 101: 3, 102: 0}
+
+MARKER = b"\xd7ent"
 
 KILLED = """
 import os, sys
@@ -37,7 +38,7 @@ for value in (1, 2, 3):
     session.execute("UPDATE t SET v = ? WHERE k = 101", [value])
 os._exit(0)
 """
-"""Leaves three entries in each of two logs, which no checkpoint has brought into a file."""
+"""Leaves six records in the WAL, which no checkpoint has brought into a file."""
 
 
 @pytest.fixture(scope="module")
@@ -72,9 +73,9 @@ def put_back(copy: Path, path: Path, *names: str) -> None:
             shutil.copy(copy / name, path / name)
 
 
-def segment(path: Path, shard: str = "0000") -> Path:
-    """The last file of a shard's log."""
-    return max((path / "logs" / shard).glob("*.log"))
+def segment(path: Path) -> Path:
+    """The last file of the WAL."""
+    return max((path / "logs" / "wal").glob("*.log"))
 
 
 def test_what_a_killed_process_has_committed_is_there(path: Path) -> None:
@@ -82,13 +83,13 @@ def test_what_a_killed_process_has_committed_is_there(path: Path) -> None:
     assert values_in(path) == AFTER
 
 
-@pytest.mark.parametrize("which", ["the first", "the second", "the last"])
-def test_a_flipped_byte_in_a_log_is_refused(path: Path, which: str) -> None:
+@pytest.mark.parametrize("which", [0, 1, 5])
+def test_a_flipped_byte_in_a_log_is_refused(path: Path, which: int) -> None:
     file = segment(path)
     data = bytearray(file.read_bytes())
-    places = [at for at in range(len(data)) if data.startswith(b"UPDATE t", at)]
-    assert len(places) == 3
-    data[places[["the first", "the second", "the last"].index(which)]] ^= 0x01
+    ends = [*[at for at in range(len(data)) if data.startswith(MARKER, at)][1:], len(data.rstrip(b"\x00"))]
+    assert len(ends) == 6
+    data[ends[which] - 1] ^= 0x01
     file.write_bytes(data)
     error = refusal(path)
     assert isinstance(error, LogDamagedError)
@@ -100,9 +101,7 @@ def test_a_torn_tail_is_cut_off_and_all_that_was_acknowledged_is_there(path: Pat
     with segment(path).open("ab") as file:
         file.write(b"\x07" * 100)
     with Database.open(path, threads=1) as database:
-        log = database.gateway.transactions.stores[0].log
-        assert isinstance(log, ShardLog)
-        assert log.repaired_bytes >= 100
+        assert wal_of(database).repaired_bytes >= 100
         assert values(database.session()) == AFTER
         database.session().execute("UPDATE t SET v = 4 WHERE k = 1")
     assert values_in(path) == AFTER | {1: 4}
@@ -112,7 +111,7 @@ def test_a_torn_tail_is_cut_off_and_all_that_was_acknowledged_is_there(path: Pat
 def test_a_tail_that_was_durable_is_not_taken_for_a_torn_one(path: Path) -> None:
     file = segment(path)
     data = file.read_bytes()
-    end = data.rindex(b"UPDATE t") + 3
+    end = data.rindex(MARKER) + 80
     file.write_bytes(data[:end])
     assert isinstance(refusal(path), LogDamagedError)
 
@@ -124,17 +123,17 @@ def remove(*paths: Path) -> None:
 
 
 LOST: dict[str, tuple[Callable[[Path], object], type[Exception], str]] = {
-    "a log": (lambda path: shutil.rmtree(path / "logs" / "0000"), LogDamagedError, "logs/0000"),
-    "the log of reference tables": (
-        lambda path: shutil.rmtree(path / "logs" / "reference"),
+    "a log": (lambda path: shutil.rmtree(path / "logs" / "wal"), LogDamagedError, "logs/wal"),
+    "the checkpoint positions": (
+        lambda path: (path / "logs" / "wal" / "checkpoints").unlink(),
         LogDamagedError,
-        "logs/reference",
+        "logs/wal/checkpoints",
     ),
-    "the segments of a log": (lambda path: segment(path).unlink(), LogDamagedError, "logs/0000"),
+    "the segments of a log": (lambda path: segment(path).unlink(), LogDamagedError, "logs/wal"),
     "all of a log but its directory": (
-        lambda path: remove(*(path / "logs" / "0000").iterdir()),
+        lambda path: remove(*(path / "logs" / "wal").iterdir()),
         LogDamagedError,
-        "logs/0000",
+        "logs/wal",
     ),
     "all logs": (lambda path: shutil.rmtree(path / "logs"), LogDamagedError, "logs/"),
     "a shard file": (
@@ -185,8 +184,8 @@ def test_a_new_shard_whose_log_is_lost_is_missed_though_its_file_was_never_writt
         "session.execute('CREATE TABLE t (k INTEGER)'); session.execute('INSERT INTO t VALUES (1)'); os._exit(0)",
         path,
     )
-    shutil.rmtree(path / "logs" / "0000")
-    assert "logs/0000" in refusal(path).message
+    shutil.rmtree(path / "logs" / "wal")
+    assert "logs/wal" in refusal(path).message
 
 
 @pytest.mark.quick
@@ -194,7 +193,7 @@ def test_a_file_that_is_newer_than_its_log_is_refused(path: Path) -> None:
     copy = copy_of(path)
     with Database.open(path, threads=1) as database:
         database.session().execute("UPDATE t SET v = 4 WHERE k = 1")
-    put_back(copy, path, "logs/0000")
+    put_back(copy, path, "logs/wal")
     error = refusal(path)
     assert isinstance(error, CatalogFileError)
     assert "newer than its WAL" in error.message
@@ -220,7 +219,7 @@ def test_a_file_for_which_the_log_has_not_everything_is_refused(path: Path) -> N
     assert "older than its WAL" in error.message
 
 
-@pytest.mark.parametrize("name", ["shards/0000.duckdb", "logs/0000"])
+@pytest.mark.parametrize("name", ["shards/0000.duckdb", "logs/wal"])
 def test_what_belongs_to_another_database_is_refused(path: Path, tmp_path: Path, name: str) -> None:
     make(tmp_path / "another")
     put_back(tmp_path / "another", path, name)
@@ -229,16 +228,9 @@ def test_what_belongs_to_another_database_is_refused(path: Path, tmp_path: Path,
     assert name in error.message
 
 
-@pytest.mark.parametrize("kind", ["shards/{}.duckdb", "logs/{}"])
-def test_what_belongs_to_another_shard_is_refused(path: Path, kind: str) -> None:
-    copy = copy_of(path)
-    first, second = kind.format("0000"), kind.format("0001")
-    if (path / first).is_dir():
-        shutil.rmtree(path / first)
-        shutil.copytree(copy / second, path / first)
-    else:
-        shutil.copy(copy / second, path / first)
-    assert first in refusal(path).message
+def test_the_file_of_another_shard_is_refused(path: Path) -> None:
+    shutil.copy(path / "shards/0001.duckdb", path / "shards/0000.duckdb")
+    assert "shards/0000.duckdb" in refusal(path).message
 
 
 @pytest.mark.quick
@@ -322,14 +314,12 @@ session.execute("CREATE TABLE u (k INTEGER PRIMARY KEY) SHARD BY HASH (k) SHARDS
 
 
 @pytest.mark.parametrize("where", ["before", "inside", "after"])
-def test_a_process_killed_between_a_shards_log_and_its_file_leaves_nothing(
-    tmp_path: Path, where: str
-) -> None:
+def test_a_process_killed_while_it_creates_shards_leaves_nothing(tmp_path: Path, where: str) -> None:
     path = tmp_path / "db"
     make(path)
     with pytest.raises(AssertionError):
         run_python(KILLED_WHILE_MAKING, path, where)
-    assert (path / "logs" / "0003").exists()
+    assert (path / "shards" / "0002.duckdb").exists()
     assert (path / "shards" / "0003.duckdb").exists() == (where != "before")
     with Database.open(path, threads=1) as database:
         session = database.session()

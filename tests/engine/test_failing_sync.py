@@ -1,17 +1,21 @@
-"""An fsync of a log that fails: what is said of the commit, what the shard still does, what is found when reopening."""
+"""An fsync of the WAL that fails: what is said of the commit, what still works, what is found when reopening."""
 
 from __future__ import annotations
 
+import errno
 import threading
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.gateway import shard_files
+from duckraft.engine.storage.log import EntryKind
 
-from .damage import Disk, error_of, lose_last_entry, make, values, values_in
+from .damage import Disk, error_of, lose_last_entry, make, values, values_in, wal_of
 
 pytestmark = pytest.mark.slow
 
@@ -35,54 +39,51 @@ WRITES = {
     "a small write": ["UPDATE t SET v = 1 WHERE k = 1"],
     "an insert": ["INSERT INTO t VALUES (3, 1)"],
     "a write of all rows of the shard": ["UPDATE t SET v = v + 1 WHERE k < 100"],
+    "a write of two shards": ["UPDATE t SET v = 1"],
     "a load": ["INSERT INTO t SELECT range, 1 FROM range(10, 60)"],
     "a transaction": ["BEGIN", "UPDATE t SET v = 1 WHERE k = 1", "DELETE FROM t WHERE k = 2", "COMMIT"],
 }
 
 
 @pytest.mark.parametrize("name", WRITES)
-def test_nobody_knows_what_became_of_the_commit_and_the_shard_takes_no_more(
+def test_nobody_knows_what_became_of_the_commit_and_the_database_takes_no_more(
     path: Path, disk: Disk, name: str
 ) -> None:
     with Database.open(path, threads=1) as database:
         session, other = database.session(), database.session()
-        disk.failing = {"logs/0000"}
+        disk.failing = {"logs/wal"}
         *first, last = WRITES[name]
         for sql in first:
             session.execute(sql)
         error = error_of(lambda: session.execute(last))
         assert (error.sqlstate, error.outcome_known) == ("40003", False)
         assert "Input/output error" in error.message
-        assert "logs/0000" in error.message
+        assert "logs/wal" in error.message
         disk.failing = set()
         calls = disk.calls
         for who in (session, other):
             assert values(who) == BEFORE
-            for sql in ("UPDATE t SET v = 2 WHERE k = 1", "DELETE FROM t WHERE k < 100"):
+            for sql in ("UPDATE t SET v = 2 WHERE k = 1", "DELETE FROM t WHERE k > 100"):
                 error = error_of(lambda who=who, sql=sql: who.execute(sql))  # type: ignore[misc]
                 assert (error.sqlstate, error.outcome_known) == ("58030", True)
                 assert "reopen the database" in (error.hint or "")
         assert disk.calls == calls, "an fsync that failed was tried again"
-        other.execute("UPDATE t SET v = 5 WHERE k = 101")
         assert error_of(lambda: session.execute("CHECKPOINT")).sqlstate == "58030"
-        assert values(other) == BEFORE | {101: 5}
+        assert values(other) == BEFORE
     found = values_in(path)  # The system still had the entry in its memory.
-    assert found != BEFORE | {101: 5}
-    assert found[101] == 5
+    assert found != BEFORE
     with Database.open(path, threads=1) as database:
         database.session().execute("INSERT INTO t VALUES (99, 9)")
     assert values_in(path) == found | {99: 9}
 
 
 def test_what_the_disk_has_lost_is_nowhere_after_reopening(path: Path, disk: Disk) -> None:
-    (log,) = (path / "logs" / "0000").glob("*.log")
+    (log,) = (path / "logs" / "wal").glob("*.log")
     with Database.open(path, threads=1) as database:
         session = database.session()
         session.execute("UPDATE t SET v = 1 WHERE k = 1")
-        durable = database.gateway.transactions.stores[0].log
-        assert durable is not None
-        length = durable.size_bytes
-        disk.failing = {"logs/0000"}
+        length = wal_of(database).size_bytes
+        disk.failing = {"logs/wal"}
         assert error_of(lambda: session.execute("UPDATE t SET v = 2 WHERE k = 1")).sqlstate == "40003"
     disk.failing = set()
     with log.open("r+b") as file:
@@ -105,7 +106,7 @@ def test_sessions_that_wait_for_its_locks_are_told(path: Path, disk: Disk) -> No
         locks = database.gateway.transactions.locks
         while all(one.granted for one in locks.snapshot()):
             time.sleep(0.001)
-        disk.failing = {"logs/0000"}
+        disk.failing = {"logs/wal"}
         assert error_of(lambda: first.execute("COMMIT")).sqlstate == "40003"
         waiting.join(timeout=20)
         assert [error.sqlstate for error in errors] == ["58030"]
@@ -119,23 +120,10 @@ def both(database: Database) -> Error:
     return error_of(lambda: session.execute("COMMIT"))
 
 
-def test_a_shard_that_cannot_prepare_rolls_the_transaction_back(path: Path, disk: Disk) -> None:
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_a_commit_in_doubt_is_on_all_shards_or_none(path: Path, disk: Disk, is_lost: bool) -> None:
     with Database.open(path, threads=1) as database:
-        disk.failing = {"logs/0001"}
-        error = both(database)
-        assert (error.sqlstate, error.outcome_known) == ("58030", True)
-        assert "rolled back" in error.message
-        session = database.session()
-        assert values(session) == BEFORE
-        session.execute("UPDATE t SET v = 7 WHERE k = 1")
-        assert error_of(lambda: session.execute("UPDATE t SET v = 7 WHERE k = 101")).sqlstate == "58030"
-    disk.failing = set()
-    assert values_in(path) == BEFORE | {1: 7}
-
-
-def test_a_deciding_shard_that_fails_leaves_it_open_on_all(path: Path, disk: Disk) -> None:
-    with Database.open(path, threads=1) as database:
-        disk.failing = {"logs/0000"}
+        disk.failing = {"logs/wal"}
         error = both(database)
         assert (error.sqlstate, error.outcome_known) == ("40003", False)
         session = database.session()
@@ -144,7 +132,9 @@ def test_a_deciding_shard_that_fails_leaves_it_open_on_all(path: Path, disk: Dis
             error = error_of(lambda key=key: session.execute("UPDATE t SET v = 7 WHERE k = ?", [key]))  # type: ignore[misc]
             assert error.sqlstate == "58030"
     disk.failing = set()
-    assert values_in(path) == BEFORE | {1: 1, 101: 1}
+    if is_lost:
+        lose_last_entry(path / "logs" / "wal")
+    assert values_in(path) == (BEFORE if is_lost else BEFORE | {1: 1, 101: 1})
 
 
 def test_the_transaction_is_over_when_its_commit_has_failed(path: Path, disk: Disk) -> None:
@@ -152,10 +142,10 @@ def test_the_transaction_is_over_when_its_commit_has_failed(path: Path, disk: Di
         session = database.session()
         session.execute("BEGIN")
         session.execute("UPDATE t SET v = 1 WHERE k = 1")
-        disk.failing = {"logs/0000"}
+        disk.failing = {"logs/wal"}
         assert error_of(lambda: session.execute("COMMIT")).sqlstate == "40003"
         session.execute("BEGIN")
-        session.execute("UPDATE t SET v = 3 WHERE k = 101")
+        assert values(session) == BEFORE
         assert session.execute("COMMIT").tag == "COMMIT"
         shown = session.execute("SHOW TRANSACTIONS").fetchall()
         assert any("in doubt" in str(line) for line in shown)
@@ -173,23 +163,24 @@ def test_closing_on_a_failing_disk_loses_nothing(path: Path, disk: Disk) -> None
 def test_closing_on_a_failing_disk_leaves_no_file_ahead_of_its_log(path: Path, disk: Disk) -> None:
     database = Database.open(path, threads=1)
     database.session().execute("UPDATE t SET v = 1")
+    wal_of(database).append(EntryKind.ABORT, "never synced", b"")
     disk.failing = {"logs"}
     database.close()
     disk.failing = set()
-    lose_last_entry(path / "logs" / "0001")  # The outcome there, which nobody has waited for.
+    lose_last_entry(path / "logs" / "wal")
     assert values_in(path) == dict.fromkeys(BEFORE, 1)
 
 
-def test_a_table_that_cannot_be_made_is_not_there(path: Path, disk: Disk) -> None:
+def test_a_table_that_cannot_be_made_is_not_there(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Database.open(path, threads=1) as database:
         session = database.session()
-        disk.failing = {"logs/0002"}
+        monkeypatch.setattr(shard_files, "sync_directory", Mock(side_effect=OSError(errno.EIO, "I/O error")))
         error = error_of(
             lambda: session.execute("CREATE TABLE u (k INTEGER PRIMARY KEY) SHARD BY HASH (k) SHARDS 4")
         )
         assert error.sqlstate == "58030"
-        assert "logs/0002" in error.message
-        disk.failing = set()
+        assert "shard files" in error.message
+        monkeypatch.undo()
         session.execute("CREATE TABLE u (k INTEGER PRIMARY KEY) SHARD BY HASH (k) SHARDS 4")
         session.execute("INSERT INTO u SELECT range FROM range(100)")
     with Database.open(path, threads=1) as database:
@@ -200,7 +191,7 @@ def test_a_table_that_cannot_be_made_is_not_there(path: Path, disk: Disk) -> Non
 def test_a_table_whose_making_is_in_doubt_is_whole_or_gone(path: Path, disk: Disk) -> None:
     with Database.open(path, threads=1) as database:
         session = database.session()
-        disk.failing = {"logs/0000"}
+        disk.failing = {"logs/wal"}
         sql = "CREATE TABLE u AS SELECT range AS k FROM range(100)"
         assert error_of(lambda: session.execute(sql)).outcome_known is False
         with pytest.raises(Error):
@@ -216,9 +207,9 @@ def test_a_table_whose_making_is_in_doubt_is_whole_or_gone(path: Path, disk: Dis
 
 
 def test_a_database_does_not_open_on_a_disk_that_fails(path: Path, disk: Disk) -> None:
-    disk.failing = {"logs/0001"}
+    disk.failing = {"logs/wal"}
     error = error_of(lambda: Database.open(path, threads=1))
     assert error.sqlstate == "58030"
-    assert "logs/0001" in error.message
+    assert "logs/wal" in error.message
     disk.failing = set()
     assert values_in(path) == BEFORE

@@ -143,13 +143,13 @@ with reopened() as database:
     "a checkpoint that DuckDB cannot finish": """
 session.execute("INSERT INTO t SELECT range * 1000, range FROM range(1, 20000)")
 fill()
-from duckraft.engine.storage.log import ShardLog
-ShardLog.check_space = lambda self: None
+from duckraft.engine.transactions.local_wal import LocalPart
+LocalPart.prepare_checkpoint = lambda self: None
 error = refused("CHECKPOINT")
 assert "duckraft_s0" in str(error), error
 error = refused("UPDATE t SET v = -1 WHERE k = 1")
 assert "reopen the database" in error.hint
-session.execute("UPDATE t SET v = -1 WHERE k = 1000")  # The other shard has not failed, and its log has room.
+session.execute("UPDATE t SET v = -1 WHERE k = 1000")  # The other shard has not failed, and the WAL has room.
 with reopened() as database:
     assert database.session().execute("SELECT count(*) FROM t").fetchall() == [(20001,)]
     assert database.session().execute("SELECT k FROM t WHERE v = -1").fetchall() == [(1000,)]

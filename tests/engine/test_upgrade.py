@@ -42,7 +42,7 @@ import os, signal, sys
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.storage import duck, shard
-from duckraft.engine.storage.log import ShardLog
+from duckraft.engine.storage.log import SegmentedLog
 
 left = int(sys.argv[2])
 
@@ -73,7 +73,7 @@ def converted(*arguments):
     converting[0] = False
 
 duck.execute, shard.convert = counted, converted
-ShardLog.open = stepping(ShardLog.open)
+SegmentedLog.open = stepping(SegmentedLog.open)
 CatalogStore.save = stepping(CatalogStore.save)
 Database.open(sys.argv[1], threads=1)
 print("opened", flush=True)
@@ -120,7 +120,7 @@ def test_an_old_database_is_brought_to_the_present_format_with_all_its_rows(path
         session.execute("ALTER TABLE t ADD COLUMN w INTEGER DEFAULT 4")
     assert format_of(path) == FORMAT
     assert not list((path / "shards").glob("*.wal"))
-    assert sorted(log.name for log in (path / "logs").iterdir()) == ["0000", "0001", "reference"]
+    assert sorted(log.name for log in (path / "logs").iterdir()) == ["reference", "wal"]
     with Database.open(path, threads=1) as database:
         found = database.session().execute("SELECT k, v, w FROM t").fetchall()
     assert sorted(found) == [(key, 10, 4) for key in sorted(ROWS)]

@@ -5,6 +5,7 @@ node.tar.xz        the only node of a cluster, ended as by a crash
 groups.tar.xz      of commit ee4b7c0d: a table over two groups, whose catalog has format 8
 keys.tar.xz        of commit 5afba04b: format 9, with foreign keys that DuckDB keeps and such of reference tables
 triggers.tar.xz    of commit ae007986: format 10, with a trigger, a key over shards, and entries without times
+logs.tar.xz        per-shard logs after crashes: see `tests/engine/transactions/test_wal_migration.py`
 prepared.tar.xz    of commit 89c60f1c, crashed: a checkpointed prepared load in `home`, and a commit over two groups
                    that `east` has decided and that is still prepared in the WAL of `west`
 """

@@ -19,8 +19,7 @@ from . import (
     resharding,
     resharding_faults,
     restoring,
-    two_phase,
-    two_phase_faults,
+    wal,
 )
 from .sweep import Simulated, live_through, sweep
 
@@ -62,10 +61,10 @@ def _add(name: str, help_: str, simulated: Callable[..., Simulated], bugs: type[
 
 
 _add(
-    "two_phase",
-    "Two-phase commit, with crashes, deaths, bad networks and failing logs.",
-    two_phase.Simulation,
-    two_phase_faults.Bug,
+    "wal",
+    "Concurrent commits and checkpoints of an embedded database, with power cuts, kills and full disks.",
+    wal.Simulation,
+    wal.Bug,
 )
 _add(
     "raft",

@@ -1,7 +1,7 @@
-"""What every simulation is made of: virtual time, and a network that loses, doubles, delays and reorders.
+"""What every simulation is made of: virtual time and seeded randomness.
 
 Promises: all that happens follows from the seed. Nothing sleeps; a virtual hour takes as long as its events take.
-Leaves to others: machines, faults that are not the network's, and what must hold (`two_phase.py`).
+Leaves to others: machines, faults, and what must hold.
 """
 
 from __future__ import annotations
@@ -41,28 +41,3 @@ class Events:
     def chance(self, probability: float) -> bool:
         """True this often. A probability of 0 draws nothing, so that it changes nothing else."""
         return probability > 0 and self.rng.random() < probability
-
-
-class Network:
-    """Carries messages: each maybe never, maybe twice, at different times.
-
-    loss, duplication: probabilities. delay_s: the mean; one in twenty takes up to a hundred times as long.
-    """
-
-    def __init__(self, events: Events, loss: float, duplication: float, delay_s: float) -> None:
-        self._events = events
-        self.loss = loss
-        self.duplication = duplication
-        self.delay_s = delay_s
-
-    def carry(self, deliver: Action) -> None:
-        """Have `deliver` called when the message arrives."""
-        copies = 2 if self._events.chance(self.duplication) else 1
-        for _ in range(copies):
-            if not self._events.chance(self.loss):
-                self._events.after(self._delay_s(), deliver)
-
-    def _delay_s(self) -> float:
-        rng = self._events.rng
-        slow = 100 * rng.random() if rng.random() < 0.05 else 1
-        return rng.expovariate(1 / self.delay_s) * slow

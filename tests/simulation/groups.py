@@ -11,7 +11,7 @@ What must hold (anything else raises Violation):
 - transactions that lock what they read could have run one after the other, also those that change nothing;
 - no transaction overwrites what it has not seen, and in the end each is in all of its groups or in none.
 
-Leaves to others: what a group does inside (`two_phase.py`, `raft.py`, `memtable.py`).
+Leaves to others: what a group does inside (`wal.py`, `raft.py`, `memtable.py`).
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ What must hold (anything else raises Violation):
 - who sees a commit sees it on all its shards, with all that were acknowledged before that one began;
 - DuckDB gets the entries of a log in their order; and nobody waits for ever.
 
-Leaves to others: two-phase commit, which here puts its entry into all logs in one step (`two_phase.py`).
+Leaves to others: the WAL (`wal.py`).
 """
 
 from __future__ import annotations

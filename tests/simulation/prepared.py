@@ -9,7 +9,7 @@ What must hold after every step (anything else raises Violation):
 - exactly the unfinished prepared transactions exist and hold their locks, and finished ones leave no rows;
 - a step that crashed has happened completely or not at all.
 
-Leaves to others: torn writes (`two_phase.py`), failovers (`tests/engine/transactions/test_prepared.py`).
+Leaves to others: torn writes (`wal.py`), failovers (`tests/engine/transactions/test_prepared.py`).
 """
 
 from __future__ import annotations
@@ -170,7 +170,7 @@ class Simulation:
         """Run the statement that makes a step durable, and perhaps crash during or after it."""
         self.counts[sql.partition(" '")[0].lower()] += 1
         crashes = self._rng.random() < 0.3
-        self._crash_in = self._rng.randint(1, 14) if crashes else 0
+        self._crash_in = self._rng.randint(1, 8) if crashes else 0
         self._execute(sql)
         self._crash_in = 0
         allowed = [after]

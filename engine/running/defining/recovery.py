@@ -29,11 +29,6 @@ log = logging.getLogger("duckraft.recovery")
 
 def recover(gateway: Gateway, directory: DataDirectory) -> None:
     """Attach the shards, finish what a crash interrupted, and show tables and definitions. Raises errors.Error."""
-    for unknown in directory.shards_with_logs() - {known.number for known in gateway.catalog.shards}:
-        # Of a shard that was being made; any other is refused.
-        log = gateway.shard_files.open_log(unknown, create=True)
-        if log is not None:
-            log.close()
     attach_shards(gateway, directory)
     dropped = gateway.transactions.recover(gateway.instance)
     settle_tables(gateway)

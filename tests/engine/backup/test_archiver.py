@@ -24,6 +24,7 @@ from tests.engine.backup.archived import (
     rows,
     store_away,
 )
+from tests.engine.damage import wal_of
 from tests.engine.replication.in_process import wait_for
 
 pytestmark = pytest.mark.slow
@@ -65,8 +66,7 @@ def test_without_its_archive_a_database_is_as_before_and_a_new_one_is_a_new_time
         session.execute("INSERT INTO t VALUES (2)")
         session.execute("CHECKPOINT")
         between_us = now_us()
-        logs = [store.log for store in database.gateway.transactions.stores.values()]
-        assert all(log.first_sequence > log.last_sequence for log in logs)
+        assert not list(wal_of(database))
         assert list((tmp_path / "database" / "archive").iterdir()) == []
         it.configure(location=str(tmp_path / "archive"))
         session.execute("INSERT INTO t VALUES (3)")

@@ -13,7 +13,7 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.session import Session
 from duckraft.engine.shards.names import shard_table
 from duckraft.engine.storage import duck
-from duckraft.engine.storage.log import ShardLog
+from duckraft.engine.storage.log import SegmentedLog
 from duckraft.engine.types import Parameters, Row
 from tests.configurations.groups import with_groups
 
@@ -67,7 +67,7 @@ def tables_on_shards(database: Database) -> set[str]:
 
 def fail_once(patch: pytest.MonkeyPatch, method: str, number: int) -> None:
     """Have the logs' call of this number, counted from 0, of `append` or `sync` find the disk full."""
-    original = getattr(ShardLog, method)
+    original = getattr(SegmentedLog, method)
     calls = count()
 
     def failing(*arguments: Any, **named: Any) -> Any:
@@ -75,7 +75,7 @@ def fail_once(patch: pytest.MonkeyPatch, method: str, number: int) -> None:
             raise OperationalError("disk full", sqlstate="53100")
         return original(*arguments, **named)
 
-    patch.setattr(ShardLog, method, failing)
+    patch.setattr(SegmentedLog, method, failing)
 
 
 def keys_of_three_shards(database: Database) -> list[int]:

@@ -14,6 +14,7 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.storage import log_clock
 from duckraft.engine.storage.log_clock import LogClock
 from tests.engine.backup.archived import archiver_of, contents, open_archived, restored, rows
+from tests.engine.damage import wal_of
 from tests.engine.transactions.crash_child import SHARDS, TABLES
 from tests.engine.transactions.test_crashes import run
 
@@ -24,7 +25,7 @@ TABLE = "CREATE TABLE t (k INTEGER) SHARD BY HASH (k)"
 
 def test_after_kills_in_the_middle_of_commits_the_archive_has_what_recovery_has_kept(tmp_path: Path) -> None:
     open_archived(tmp_path, *TABLES, shards=SHARDS).close()
-    for armed in ("all-prepared:3", "decision-synced:2", "log-truncated:2"):
+    for armed in ("decision-appended:3", "decision-synced:2", "log-truncated:2"):
         assert run(tmp_path / "database", armed, count=20)[0] == -signal.SIGKILL
         with Database.open(tmp_path / "database", threads=1) as database:
             session = database.session()
@@ -39,7 +40,7 @@ def test_a_checkpoint_leaves_in_the_log_what_is_not_in_the_spool(
 ) -> None:
     monkeypatch.setattr(shipping, "INTERVAL_S", 1000)
     with open_archived(tmp_path, TABLE, shards=1) as database:
-        session, log = database.session(), database.gateway.transactions.stores[0].log
+        session, log = database.session(), wal_of(database)
         session.execute("INSERT INTO t VALUES (1)")
         session.execute("CHECKPOINT")
         assert log.first_sequence <= log.last_sequence

@@ -79,9 +79,9 @@ def test_a_change_has_a_span_for_each_shard_and_each_phase_of_its_commit(
 ) -> None:
     span, parts = traced("UPDATE t SET b = 4")
     assert (span.attributes or {})["duckraft.rows"] == 300
-    assert [part.name for part in parts] == ["prepare", "decide", "apply"] + ["change"] * 3
-    assert _shards(parts[3:]) == {"0", "1", "2"}
-    times = [time for part in parts[:3] for time in (part.start_time, part.end_time)]
+    assert [part.name for part in parts] == ["decide", "apply"] + ["change"] * 3
+    assert _shards(parts[2:]) == {"0", "1", "2"}
+    times = [time for part in parts[:2] for time in (part.start_time, part.end_time)]
     assert times == sorted(times, key=lambda time: time or 0)
     assert times[-1] is not None
     assert span.end_time is not None
@@ -91,7 +91,7 @@ def test_a_change_has_a_span_for_each_shard_and_each_phase_of_its_commit(
 @pytest.mark.slow
 def test_a_list_of_rows_has_spans_for_the_phases_of_its_commit(traced: Callable[..., Trace]) -> None:
     _, parts = traced(f"INSERT INTO t VALUES {', '.join(f'({number}, 1)' for number in range(9))}")
-    assert [part.name for part in parts] == ["prepare", "decide", "apply"]
+    assert [part.name for part in parts] == ["decide", "apply"]
 
 
 @pytest.mark.slow

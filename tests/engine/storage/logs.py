@@ -7,7 +7,7 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from duckraft.engine.storage.log import EntryKind, ShardLog
+from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.storage.log_segment import Identity
 
 IDENTITY = Identity("0123456789abcdef0123456789abcdef", 3)
@@ -15,24 +15,24 @@ IDENTITY = Identity("0123456789abcdef0123456789abcdef", 3)
 _numbers = itertools.count()
 
 
-def open_log(directory: Path, **options: Any) -> ShardLog:
+def open_log(directory: Path, **options: Any) -> SegmentedLog:
     """A log of IDENTITY."""
-    return ShardLog.open(directory, database_id=IDENTITY.database_id, shard=IDENTITY.shard, **options)
+    return SegmentedLog.open(directory, database_id=IDENTITY.database_id, shard=IDENTITY.shard, **options)
 
 
-def add(log: ShardLog, *bodies: bytes) -> None:
+def add(log: SegmentedLog, *bodies: bytes) -> None:
     """Append commits with these bodies."""
     for body in bodies:
         log.append(EntryKind.COMMIT, "t1", body)
 
 
-def add_durably(log: ShardLog, *bodies: bytes) -> None:
+def add_durably(log: SegmentedLog, *bodies: bytes) -> None:
     """Append commits, each with an fsync of its own."""
     for body in bodies:
         log.sync(log.append(EntryKind.COMMIT, "t1", body))
 
 
-def bodies_of(log: ShardLog) -> list[bytes]:
+def bodies_of(log: SegmentedLog) -> list[bytes]:
     """The bodies of all entries that are there."""
     return [entry.body for entry in log.entries(log.first_sequence - 1)]
 

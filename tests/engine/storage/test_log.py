@@ -26,7 +26,7 @@ from duckraft.engine.errors import (
     OperationalError,
 )
 from duckraft.engine.storage import log as log_module
-from duckraft.engine.storage.log import Entry, EntryKind, ShardLog
+from duckraft.engine.storage.log import Entry, EntryKind, SegmentedLog
 from tests.engine.damage import obeying_file_modes
 
 from .logs import add, add_durably, after_crash, bodies_of, open_log, segments_of
@@ -587,5 +587,5 @@ def test_a_file_that_must_not_grow_is_an_error_and_the_log_goes_on(tmp_path: Pat
 
 def test_a_log_needs_its_parent_directory(tmp_path: Path) -> None:
     with pytest.raises(OperationalError) as caught:
-        ShardLog.open(tmp_path / "no" / "log", database_id="x", shard=0)
+        SegmentedLog.open(tmp_path / "no" / "log", database_id="x", shard=0)
     assert caught.value.sqlstate == "58P01"

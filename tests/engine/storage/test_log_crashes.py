@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.errors import LogFailedError
 from duckraft.engine.storage import log as log_module
-from duckraft.engine.storage.log import ShardLog
+from duckraft.engine.storage.log import SegmentedLog
 from tests.engine.crashing_disk import CrashingDisk, KilledError
 
 from .logs import add_durably, open_log
@@ -45,7 +45,7 @@ class Work:
         self.calls += 1
         return self.calls >= self.killed_at
 
-    def opened(self, path: Path) -> ShardLog:
+    def opened(self, path: Path) -> SegmentedLog:
         return open_log(path, segment_bytes=1, sync=lambda descriptor: os.fdatasync(descriptor))
 
     def write(self) -> None:

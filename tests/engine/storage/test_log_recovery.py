@@ -16,7 +16,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from duckraft.engine.errors import LogDamagedError, OperationalError
-from duckraft.engine.storage.log import ShardLog
+from duckraft.engine.storage.log import SegmentedLog
 from duckraft.engine.storage.log_mark import MARK_NAME
 from duckraft.engine.storage.log_segment import EntryHeader, EntryKind, pack_entry_header, segment_path
 
@@ -224,7 +224,7 @@ def test_a_log_of_another_shard_or_database_is_refused(tmp_path: Path, whose: di
         add_durably(log, b"one")
     own: dict[str, Any] = {"database_id": IDENTITY.database_id, "shard": IDENTITY.shard}
     with pytest.raises(LogDamagedError, match=f"belongs to shard 3 of database .{IDENTITY.database_id}"):
-        ShardLog.open(tmp_path / "log", **{**own, **whose})
+        SegmentedLog.open(tmp_path / "log", **{**own, **whose})
 
 
 def test_a_segment_under_another_name_is_refused(tmp_path: Path) -> None:

@@ -37,22 +37,20 @@ def run(armed: str, *reached: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_the_armed_point_kills_the_process_and_no_other_does() -> None:
-    ended = run("prepare-synced", "prepare-appended", "prepare-synced", "decision-synced")
+    ended = run("log-truncated", "abort-appended", "log-truncated", "decision-synced")
     assert ended.returncode == -signal.SIGKILL
-    assert ended.stdout.split() == ["prepare-appended"]
+    assert ended.stdout.split() == ["abort-appended"]
 
 
 def test_a_count_says_which_time_it_is() -> None:
-    ended = run("prepare-synced:2", "prepare-synced", "decision-synced", "prepare-synced", "decision-synced")
+    ended = run("log-truncated:2", "log-truncated", "decision-synced", "log-truncated", "decision-synced")
     assert ended.returncode == -signal.SIGKILL
-    assert ended.stdout.split() == ["prepare-synced", "decision-synced"]
+    assert ended.stdout.split() == ["log-truncated", "decision-synced"]
 
 
-@pytest.mark.parametrize(
-    "value", ["no-such-point", "prepare-synced:0", "prepare-synced:x", "prepare-synced:²"]
-)
+@pytest.mark.parametrize("value", ["no-such-point", "log-truncated:0", "log-truncated:x", "log-truncated:²"])
 def test_a_value_that_can_never_be_reached_ends_the_process_when_it_starts(value: str) -> None:
-    ended = run(value, "prepare-synced")
+    ended = run(value, "log-truncated")
     assert ended.returncode == 1
     assert crashpoints.VARIABLE in ended.stderr
 

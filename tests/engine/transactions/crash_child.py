@@ -15,9 +15,8 @@ from typing import Any
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.session import Session
-from duckraft.engine.storage.log import EntryKind, ShardLog
+from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.transactions import writer
-from duckraft.engine.transactions.store import ShardStore
 
 SHARDS = 3
 PARTS = 8
@@ -34,19 +33,19 @@ _COUNT = "UPDATE counter SET n = n + 1"
 
 
 class _FullDisk:
-    """Makes the last shard refuse to prepare while `is_full`."""
+    """Makes the WAL refuse commits while `is_full`."""
 
     def __init__(self) -> None:
         self.is_full = False
-        append = ShardStore.append
+        append = SegmentedLog.append
         disk = self
 
-        def refusing(store: ShardStore, kind: EntryKind, transaction: str, body: Any) -> int:
-            if disk.is_full and kind is EntryKind.PREPARE and store.number == SHARDS - 1:
+        def refusing(log: SegmentedLog, kind: EntryKind, *rest: Any) -> int:
+            if disk.is_full and kind is EntryKind.COMMIT:
                 raise OperationalError("no space is left", sqlstate="53100")
-            return append(store, kind, transaction, body)
+            return append(log, kind, *rest)
 
-        ShardStore.append = refusing  # type: ignore[method-assign, assignment]
+        SegmentedLog.append = refusing  # type: ignore[method-assign, assignment]
 
 
 def change(session: Session, number: int, parts: str = _NARROW) -> None:
@@ -56,12 +55,12 @@ def change(session: Session, number: int, parts: str = _NARROW) -> None:
 
 
 def work(session: Session, disk: _FullDisk, number: int) -> bool:
-    """One transaction; whether it was committed. Of five, one loads much, one meets a full disk, one is given up."""
+    """One transaction; whether it was committed. Of five, one loads, one load fills the disk, one is given up."""
     kind = number % 5
     disk.is_full = kind == 2
     session.execute("BEGIN")
     try:
-        change(session, number, _WIDE if kind == 1 else _NARROW)
+        change(session, number, _WIDE if kind in (1, 2) else _NARROW)
         session.execute("ROLLBACK" if kind == 3 else "COMMIT")
     except Error as error:
         if error.sqlstate != "53100":
@@ -97,11 +96,6 @@ def main(directory: Path, count: int, *, prepares: bool) -> None:
             if number % 4 == 0:
                 session.execute("CHECKPOINT")
     print("end", flush=True)
-
-
-def has_entries(log: ShardLog, kind: EntryKind) -> bool:
-    """Whether a log has entries of this kind."""
-    return any(entry.kind is kind for entry in log.entries(log.first_sequence - 1))
 
 
 if __name__ == "__main__":

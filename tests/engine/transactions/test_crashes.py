@@ -15,27 +15,29 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LockTimeoutError
-from duckraft.engine.storage.log import EntryKind, ShardLog
+from duckraft.engine.storage.log import EntryKind
 from duckraft.engine.testing import crashpoints
 from tests.engine.backup.standby import pair
+from tests.engine.damage import wal_of
 from tests.engine.running.defining.transactional.migration import DEADLY
 from tests.engine.transactions import crash_child
-from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, change, has_entries
+from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, change
 
-NTH = {"prepare-appended": 4, "abort-begun": 2, "checkpoint-begun": 6, "log-truncated": 6}
+NTH = {"decision-applied": 5, "checkpoint-begun": 6, "log-truncated": 6}
 """Which time a crash point is deadly, where it is not the third."""
 
 IN_TRANSACTIONS = [
-    name for name in crashpoints.NAMES if not name.startswith(("recovery", "definitions", "standby"))
+    name
+    for name in crashpoints.NAMES
+    if not name.startswith(("recovery", "definitions", "standby", "migration"))
 ]
+
+IN_MIGRATION = ("migration-copied", "migration-deleting")
+"""Used by `test_wal_migration.py`."""
 
 CRASHES = [
     *[(f"{name}:{NTH.get(name, 3)}", "recovery-replayed:3") for name in IN_TRANSACTIONS],
-    ("prepare-synced", "recovery-resolved"),
-    # In doubt, and killed again while that is resolved.
-    ("all-prepared:3", "abort-appended", "recovery-replayed"),
-    ("decision-synced:2", "outcome-appended", "outcome-applied", "recovery-resolved"),
-    ("outcome-appended:3", "outcome-applied"),
+    ("decision-synced", "recovery-replayed", "checkpoint-written:2", "log-truncated:3"),
 ]
 """Crash points in the order in which they kill: the first the work, the others each opening of the database."""
 
@@ -105,9 +107,6 @@ def look(directory: Path) -> Found:
         counters = session.execute("SELECT DISTINCT n FROM counter").fetchall()
         assert [tuple(row) for row in counters] == [(len(parts),)]
         digest = session.execute("SELECT sum(hash(k, tx, filler)) FROM part").fetchall()
-        assert not any(
-            store.participant.in_doubt() for store in database.gateway.transactions.stores.values()
-        )
     return Found(frozenset(number for number, *_ in parts), digest)
 
 
@@ -140,14 +139,8 @@ def test_after_kills_everything_acknowledged_is_there_and_nothing_by_half(
     "armed",
     [
         *[f"{name}:{count}" for name in ("decision-appended", "decision-synced") for count in range(3, 7)],
-        *(
-            "decision-applied:3",
-            "decision-applied:4",
-            "prepare-appended:3",
-            "prepare-synced:4",
-            "all-prepared:2",
-        ),
-        *("outcome-appended:2", "outcome-applied:3", "checkpoint-written:3", "log-truncated:7"),
+        *[f"decision-applied:{count}" for count in range(3, 10)],
+        *("checkpoint-written:3", "log-truncated:7"),
     ],
 )
 def test_a_prepared_transaction_outlives_a_kill_with_its_locks_until_it_is_ended(
@@ -178,14 +171,12 @@ def test_a_prepared_transaction_outlives_a_kill_with_its_locks_until_it_is_ended
 
 def test_every_crash_point_is_deadly_in_some_test() -> None:
     deadly = {armed.partition(":")[0] for kills in CRASHES for armed in kills}
-    assert deadly | {*DEADLY, *pair.DEADLY} == set(crashpoints.NAMES)
+    assert deadly | {*DEADLY, *pair.DEADLY, *IN_MIGRATION} == set(crashpoints.NAMES)
 
 
 @pytest.mark.slow
 def test_the_work_of_the_child_writes_entries_of_all_kinds(directory: Path) -> None:
     run(directory, "abort-appended", count=20)
     with Database.open(directory, threads=1) as database:
-        stores = database.gateway.transactions.stores.values()
-        logs = [store.log for store in stores if isinstance(store.log, ShardLog)]
-        kinds = {kind for kind in EntryKind if any(has_entries(log, kind) for log in logs)}
-    assert kinds == set(EntryKind)
+        kinds = {entry.kind for entry in wal_of(database)}
+    assert kinds == {EntryKind.OPERATIONS, EntryKind.COMMIT, EntryKind.ABORT}

@@ -14,7 +14,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
 from duckraft.engine.gateway.connections import preparing
 from duckraft.engine.storage import operations
-from duckraft.engine.storage.log import EntryKind
+from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.transactions import prepared, store, writer
 from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
@@ -93,20 +93,19 @@ def test_a_due_checkpoint_runs_after_the_commit(tmp_path: Path, monkeypatch: pyt
         assert wal_bytes(database) < 20_000
 
 
-@pytest.mark.parametrize("kind", [EntryKind.PREPARE, EntryKind.COMMIT])
 def test_both_phases_can_be_retried_after_a_full_disk(
-    database: Database, monkeypatch: pytest.MonkeyPatch, kind: EntryKind
+    database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    append = store.ShardStore.append
+    append = SegmentedLog.append
 
-    def refusing(shard: store.ShardStore, wanted: EntryKind, *rest: Any) -> int:
-        if wanted is kind:
+    def refusing(log: SegmentedLog, wanted: EntryKind, *rest: Any) -> int:
+        if wanted is EntryKind.COMMIT:
             raise OperationalError("no space is left", sqlstate="53100")
-        return append(shard, wanted, *rest)
+        return append(log, wanted, *rest)
 
     for statements in ((*LOAD, PREPARE), (COMMIT,)):
         with monkeypatch.context() as full:
-            full.setattr(store.ShardStore, "append", refusing)
+            full.setattr(SegmentedLog, "append", refusing)
             with pytest.raises(OperationalError, match="no space"):
                 run(database, *statements)
         assert run(database, TOTALS) == EMPTY

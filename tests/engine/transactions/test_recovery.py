@@ -1,4 +1,4 @@
-"""Replaying a shard's log: together or one by one, from where a checkpoint ended, and only what belongs."""
+"""Replaying the WAL: together or one by one, from where a checkpoint ended, and only what belongs."""
 
 from __future__ import annotations
 
@@ -12,20 +12,17 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import LogDamagedError, OperationalError
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck, shard
-from duckraft.engine.storage.log import EntryKind, ShardLog
+from duckraft.engine.storage.log import EntryKind
 from duckraft.engine.storage.operations import Operation, encode
 from duckraft.engine.transactions import records, store, transactions
 from duckraft.engine.types import Row
+from tests.engine.damage import wal_of
 
 TABLE = "CREATE TABLE t (k INT PRIMARY KEY, v INT) SHARD BY HASH (k) SHARDS 2"
 
 
 def rows(session: Session, sql: str) -> list[Row]:
     return session.execute(sql).fetchall()
-
-
-def logs_of(database: Database) -> list[ShardLog]:
-    return [one.log for one in database.gateway.transactions.stores.values() if isinstance(one.log, ShardLog)]
 
 
 def in_files(folder: Path) -> list[Row]:
@@ -99,37 +96,13 @@ def test_a_change_runs_again_with_the_casts_of_its_session(tmp_path: Path) -> No
 def test_an_entry_that_cannot_be_run_again_is_named(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database:
         database.session().execute(TABLE)
-        log = database.gateway.transactions.stores[1].log
-        assert log is not None
+        log = wal_of(database)
         impossible = encode([Operation("INSERT INTO no_such_table VALUES (1)")])
-        sequence = log.append(EntryKind.COMMIT, "x", records.encode_commit((1,), impossible))
+        sequence = log.append(EntryKind.COMMIT, "x", records.encode({1: impossible}))
         log.sync(sequence)
         shutil.copytree(tmp_path / "db", tmp_path / "killed")
     with pytest.raises(LogDamagedError, match=f"WAL record {sequence} of duckraft_s1: .*no_such_table"):
         Database.open(tmp_path / "killed")
-
-
-def test_a_checkpoint_forgets_decisions_that_nobody_can_ask_for(tmp_path: Path) -> None:
-    with Database.open(tmp_path / "db", shards=2, threads=1) as database:
-        session = database.session()
-        session.execute(TABLE)
-        session.execute("INSERT INTO t SELECT range, 0 FROM range(20)")
-        session.execute("CHECKPOINT")
-        logs = logs_of(database)
-        assert [log.last_sequence - log.first_sequence for log in logs] == [-1] * len(logs)
-
-
-def test_a_prepare_is_kept_while_its_transaction_has_no_outcome(tmp_path: Path) -> None:
-    with Database.open(tmp_path / "db", shards=2, threads=1) as database:
-        session = database.session()
-        session.execute(TABLE)
-        one = database.gateway.transactions.stores[1]
-        assert isinstance(one.log, ShardLog)
-        one.keep_log("undecided")
-        prepared = one.append(EntryKind.PREPARE, "undecided", records.encode_prepare(0, (0, 1), b""))
-        session.execute("INSERT INTO t SELECT range, 0 FROM range(20)")
-        assert one.checkpoint()
-        assert one.log.first_sequence <= prepared
 
 
 def test_a_checkpoint_leaves_out_rows_that_are_not_committed(tmp_path: Path) -> None:
@@ -173,14 +146,12 @@ def test_a_checkpoint_waits_for_those_in_its_way_and_then_says_so(
             waiting = pool.submit(other.execute, "CHECKPOINT")
             session.execute("COMMIT")
             waiting.result()
-        logs = logs_of(database)
-        assert all(log.last_sequence < log.first_sequence for log in logs)
+        assert not list(wal_of(database))
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         session.execute("FROM t")
         other.execute("UPDATE t SET v = 3")
     with Database.open(path, threads=1) as database:
-        logs = logs_of(database)
-        assert all(log.last_sequence < log.first_sequence for log in logs)
+        assert not list(wal_of(database))
         assert rows(database.session(), "SELECT sum(v) FROM t") == [(12,)]
 
 
@@ -193,8 +164,7 @@ def test_checkpoints_come_by_themselves_when_much_was_logged(
         session.execute("CREATE TABLE t (k INT PRIMARY KEY) SHARD BY HASH (k) SHARDS 1")
         for k in range(25):
             session.execute(f"INSERT INTO t VALUES ({k})")
-        log = database.gateway.transactions.stores[0].log
-        assert isinstance(log, ShardLog)
+        log = wal_of(database)
         assert log.last_sequence >= 25
         assert log.last_sequence - log.first_sequence < 10
 

@@ -27,7 +27,14 @@ from tests.engine.backup.standby.pair import DEFINED, SAVED, Pair, contents, run
 
 pytestmark = pytest.mark.slow
 
-CRASHES = (f"{SAVED}:2", "all-prepared:2", DEFINED, "decision-synced:2", f"{SAVED}:5", "checkpoint-written")
+CRASHES = (
+    f"{SAVED}:2",
+    "decision-appended:2",
+    DEFINED,
+    "decision-synced:2",
+    f"{SAVED}:5",
+    "checkpoint-written",
+)
 
 _FOLLOW = "import sys, duckraft.engine.database as d; d.Database.open(sys.argv[1]).gateway.standby.promote()"
 

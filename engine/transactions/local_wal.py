@@ -1,0 +1,197 @@
+"""The WAL of an embedded database: one log for all shards.
+
+Promises: a record is kept while its transaction is open, and until each shard that it changes has been checkpointed.
+A shard without commits since its checkpoint retains nothing. Before records are deleted, the shards' checkpoint
+positions are saved, so that an outdated shard file is not mistaken for an idle one.
+Leaves to others: segments and fsync (`storage/log.py`), replay (`recovery.py`), creation (`wal_migration.py`).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from ..errors import CatalogFileError, Error, LogDamagedError
+from ..storage import shard
+from ..storage.directory import check_checkpoint_space, file_error, replace_file
+from ..storage.log import Entry, EntryKind, SegmentedLog, Sync
+from . import records
+from .failures import outcome_unknown
+
+ALL_SHARDS = -2
+"""The shard number in the headers of the WAL's segments."""
+
+_CHECKPOINTS_NAME = "checkpoints"
+_RESTORE = "Part of the directory comes from an older copy. Restore the whole directory from one backup."
+
+
+class LocalWal:
+    """A `Wal` in an existing directory, open until `log` is closed. Safe for threads. Raises errors.Error."""
+
+    def __init__(self, path: Path, database_id: str, sync: Sync = os.fdatasync) -> None:
+        self.path = path
+        self.log = SegmentedLog.open(path, database_id=database_id, shard=ALL_SHARDS, create=False, sync=sync)
+        try:
+            self._checkpoints = _load_checkpoints(path)
+        except BaseException:
+            self.log.close()
+            raise
+        self._parts: dict[int, LocalPart] = {}
+        self._truncating = threading.Lock()
+        self._lock = threading.Lock()
+        """Guards what follows."""
+        self._open: dict[str, int] = {}
+        """By open transaction that has records, a sequence at or before the first of them."""
+        self._dirty: dict[int, int] = {}
+        """By shard with commits since its checkpoint, a sequence at or before their first record."""
+
+    def shard_log(self, number: int) -> LocalPart:
+        """The log as a shard sees it."""
+        return self._parts.setdefault(number, LocalPart(self, number))
+
+    def append_operations(self, transaction: str, number: int, operations: bytes) -> int:
+        """Log operations ahead of their commit; the record's sequence."""
+        with self._lock:
+            self._open.setdefault(transaction, self.log.last_sequence + 1)
+        return self._append(EntryKind.OPERATIONS, transaction, {number: operations})
+
+    def append_abort(self, transaction: str) -> int:
+        """Release a transaction's records, even if the ABORT cannot be written; its sequence."""
+        with self._lock:
+            self._open.pop(transaction, None)
+        return self._append(EntryKind.ABORT, transaction, {})
+
+    def append_commit(
+        self, transaction: str, operations: Mapping[int, bytes], _modes: Collection[str]
+    ) -> int:
+        """As `Wal.append_commit`."""
+        with self._lock:
+            sequence = self._append(EntryKind.COMMIT, transaction, operations)
+            first = self._open.pop(transaction, sequence)
+            for number in operations:
+                self.retain(number, first)
+        return sequence
+
+    def _append(self, kind: EntryKind, transaction: str, operations: Mapping[int, bytes]) -> int:
+        sequence = self.log.append(kind, transaction, records.encode(operations))
+        for number, encoded in operations.items():
+            self._parts[number].note(sequence, len(encoded))
+        return sequence
+
+    def retain(self, number: int, first: int) -> None:
+        """Keep the records from a sequence on until a shard's next checkpoint. Other callers: recovery only."""
+        self._dirty[number] = min(first, self._dirty.get(number, first))
+
+    def wait(self, sequence: int) -> None:
+        """As `Wal.wait`."""
+        try:
+            self.log.sync(sequence)
+        except Error as error:
+            raise outcome_unknown(error) from None
+
+    def applied(self, sequence: int) -> None:
+        """No replica waits for this."""
+
+    def retaining(self, sequence: int) -> list[int]:
+        """The shards that need a checkpoint before the records up to a sequence can be deleted."""
+        with self._lock:
+            return [number for number, first in self._dirty.items() if first <= sequence]
+
+    def oldest_open(self) -> Entry | None:
+        """A record at or before all those of open transactions; None if they have none."""
+        with self._truncating:
+            with self._lock:
+                first = min(self._open.values(), default=None)
+            return None if first is None or first > self.log.last_sequence else self.log.read(first)
+
+    def checkpointed(self, number: int, applied: int) -> None:
+        """As `CommitLog.checkpointed`."""
+        with self._truncating:
+            self._checkpoints[number] = applied
+            with self._lock:
+                self._dirty.pop(number, None)
+                before = min([self.log.last_sequence + 1, *self._dirty.values(), *self._open.values()])
+            if self.log.can_truncate(before):
+                save_checkpoints(self.path, self._checkpoints)
+                self.log.truncate(before)
+
+    def check_files(self, applied: Mapping[int, int]) -> None:
+        """Refuse shard files that do not match the WAL. applied: the position of each file in the catalog."""
+        if any(position and number not in applied for number, position in self._checkpoints.items()):
+            raise unlisted_shard(self.path)
+        for number, position in applied.items():
+            check_position(number, position, self._checkpoints.get(number, 0), self.log.last_sequence)
+        self._checkpoints = dict(applied)
+
+
+class LocalPart:
+    """The `CommitLog` of one shard. Its counters only schedule checkpoints, and need not be exact."""
+
+    def __init__(self, wal: LocalWal, number: int) -> None:
+        self.last_sequence = wal.log.first_sequence - 1
+        self.size_bytes = 0
+        self._wal = wal
+        self._number = number
+
+    def note(self, sequence: int, size_bytes: int) -> None:
+        """Count a record of the shard."""
+        self.last_sequence = sequence
+        self.size_bytes += size_bytes
+
+    def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
+        """As `CommitLog.append`."""
+        if kind is EntryKind.ABORT:
+            return self._wal.append_abort(transaction)
+        return self._wal.append_operations(transaction, self._number, body)
+
+    def read(self, sequence: int) -> Entry:
+        """As `CommitLog.read`."""
+        entry = self._wal.log.read(sequence)
+        return replace(entry, body=records.decode(entry.body)[self._number])
+
+    def prepare_checkpoint(self) -> None:
+        """As `CommitLog.prepare_checkpoint`. Commits are durable before they are applied."""
+        check_checkpoint_space(self._wal.path, self.size_bytes)
+
+    def checkpointed(self, applied: int) -> None:
+        """As `CommitLog.checkpointed`."""
+        self.size_bytes = 0
+        self._wal.checkpointed(self._number, applied)
+
+
+def save_checkpoints(path: Path, positions: Mapping[int, int]) -> None:
+    """Durably record, in a WAL's directory, the position that each shard file has at least. Raises errors.Error."""
+    replace_file(path / _CHECKPOINTS_NAME, json.dumps(sorted(positions.items())).encode())
+
+
+def _load_checkpoints(path: Path) -> dict[int, int]:
+    file = path / _CHECKPOINTS_NAME
+    try:
+        return {int(number): int(position) for number, position in json.loads(file.read_bytes())}
+    except (FileNotFoundError, ValueError, TypeError):
+        raise LogDamagedError(
+            f'"{file}" is missing or damaged', hint="Restore the whole directory from one backup."
+        ) from None
+    except OSError as error:
+        raise file_error(error, f'cannot read "{file}"') from None
+
+
+def check_position(number: int, applied: int, lowest: int, highest: int) -> None:
+    """Raise CatalogFileError unless a shard file is at a position from which its WAL continues."""
+    if not lowest <= applied <= highest:
+        raise CatalogFileError(
+            f"the file of {shard.alias(number)} is {'older' if applied < lowest else 'newer'} than its WAL: the "
+            f"file is at record {applied}, but must be between {lowest} and {highest}",
+            hint=_RESTORE,
+        )
+
+
+def unlisted_shard(path: Path) -> CatalogFileError:
+    """The error for WAL records of a shard that the catalog lacks."""
+    return CatalogFileError(
+        f'catalog file is older than the WAL in "{path}" and does not list all its shards', hint=_RESTORE
+    )

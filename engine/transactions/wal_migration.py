@@ -1,0 +1,173 @@
+"""Creating a directory's WAL, from the per-shard logs of earlier versions if it has any.
+
+The commits that the shard files lack are copied, and ordinary recovery then replays them. The steps are:
+1. Write `logs/wal.new`. Until step 2 the directory still belongs to the earlier version, and a retry starts over.
+2. Write the guard, a segment of a format that earlier versions reject. From here on a retry continues.
+3. Delete the per-shard logs, then rename `wal.new` to `wal`.
+
+Promises: a crash at any point loses nothing. No shard file is written. Archive positions are preserved.
+"""
+
+from __future__ import annotations
+
+import heapq
+import shutil
+import struct
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
+from pathlib import Path
+
+from ..catalog.model import REFERENCE_SHARD
+from ..errors import CatalogFileError, LogDamagedError
+from ..storage.directory import DataDirectory, file_error, replace_file, sync_directory
+from ..storage.log import Entry, EntryKind, SegmentedLog
+from ..storage.log_segment import GUARD_HEADER
+from ..testing import crashpoints
+from . import records
+from .local_wal import ALL_SHARDS, check_position, save_checkpoints, unlisted_shard
+
+_GUARD_NAME = f"{'9' * 20}.log"
+_SHARD = struct.Struct("<i")
+_COUNT = struct.Struct("<H")
+
+
+def has_wal(directory: DataDirectory) -> bool:
+    """Whether `create_wal` has passed its point of no return."""
+    return _guard(directory).exists() or directory.wal_path.exists()
+
+
+def create_wal(
+    directory: DataDirectory, database_id: str, applied: Mapping[int, int], *, has_archive: bool = False
+) -> None:
+    """Steps 1 and 2. applied: the position of each shard file that has a log of its own. Raises errors.Error."""
+    new, guard = _unfinished(directory), _guard(directory)
+    try:
+        with ExitStack() as stack:
+            logs = _open_logs(directory, database_id, applied, stack)
+            if new.exists():
+                shutil.rmtree(new)
+            first = max((log.last_sequence for log in logs.values()), default=0) + 1
+            with SegmentedLog.open(
+                new, database_id=database_id, shard=ALL_SHARDS, first_sequence=first
+            ) as wal:
+                for number in logs:
+                    _copy_commits(logs, number, applied[number], wal)
+                if has_archive:
+                    _copy_for_archive(logs, wal)
+        save_checkpoints(new, applied)
+        crashpoints.reach("migration-copied")
+        guard.parent.mkdir(exist_ok=True)
+        sync_directory(new.parent)
+        replace_file(guard, GUARD_HEADER)
+    except OSError as error:
+        raise file_error(error, f'cannot create the WAL in "{new}"') from None
+    finally:
+        if not guard.exists():
+            shutil.rmtree(new, ignore_errors=True)
+
+
+def install_wal(directory: DataDirectory) -> None:
+    """Step 3, unless it is done. Raises errors.Error."""
+    new, guard = _unfinished(directory), _guard(directory)
+    folders = [directory.log_path(number) for number in sorted(directory.shards_with_logs())]
+    try:
+        old = [file for folder in folders for file in folder.iterdir() if file != guard]
+        if new.exists() and not directory.wal_path.exists():
+            sync_directory(guard.parent)  # A killed process may not have made the guard durable.
+            for file in old:
+                crashpoints.reach("migration-deleting")
+                file.unlink()
+            for folder in set(folders) - {guard.parent}:
+                folder.rmdir()
+            sync_directory(guard.parent)
+            sync_directory(new.parent)
+            new.rename(directory.wal_path)
+        elif any(file.suffix == ".log" for file in old):
+            raise CatalogFileError(
+                f'"{new.parent}" contains logs of different versions of duckraft',
+                hint="Restore one backup into an empty directory.",
+            )
+        sync_directory(new.parent)
+    except OSError as error:
+        raise file_error(error, f'cannot open the WAL in "{directory.wal_path}"') from None
+
+
+def _guard(directory: DataDirectory) -> Path:
+    return directory.log_path(REFERENCE_SHARD) / _GUARD_NAME
+
+
+def _unfinished(directory: DataDirectory) -> Path:
+    return directory.wal_path.with_suffix(".new")
+
+
+def _open_logs(
+    directory: DataDirectory, database_id: str, applied: Mapping[int, int], stack: ExitStack
+) -> dict[int, SegmentedLog]:
+    logs = {}
+    for number in sorted({*applied, *directory.shards_with_logs()}):
+        path = directory.log_path(number)
+        log = SegmentedLog.open(path, database_id=database_id, shard=number, create=number not in applied)
+        stack.enter_context(log)
+        if number in applied:
+            check_position(number, applied[number], log.first_sequence - 1, log.last_sequence)
+            logs[number] = log
+        elif log.last_sequence:  # An empty log belongs to a shard whose creation was interrupted.
+            raise unlisted_shard(path)
+    return logs
+
+
+def _copy_commits(logs: Mapping[int, SegmentedLog], number: int, applied: int, wal: SegmentedLog) -> None:
+    """Copy what a shard's file lacks. The copies have no timestamps, so the archive ignores them."""
+    for earlier, last in _commits(logs, number, applied):
+        for sequence in earlier:
+            body = records.encode({number: logs[number].read(sequence).body})
+            wal.append(EntryKind.OPERATIONS, last.transaction, body)
+        wal.append(EntryKind.COMMIT, last.transaction, records.encode({number: _operations(last)}))
+
+
+def _commits(
+    logs: Mapping[int, SegmentedLog], number: int, applied: int
+) -> Iterator[tuple[list[int], Entry]]:
+    """A shard's commits after a position: the sequences of their OPERATIONS, and their COMMIT or PREPARE."""
+    earlier: dict[str, list[int]] = {}
+    prepared: dict[str, Entry] = {}
+    for entry in logs[number]:
+        name = entry.transaction
+        if entry.kind is EntryKind.OPERATIONS:
+            earlier.setdefault(name, []).append(entry.sequence)
+        elif entry.kind is EntryKind.PREPARE:
+            prepared[name] = entry
+        else:
+            sequences, last = earlier.pop(name, []), prepared.pop(name, entry)
+            if entry.kind is not EntryKind.ABORT and entry.sequence > applied:
+                yield sequences, last
+    for name, entry in prepared.items():  # In doubt: committed only if the deciding shard logged a COMMIT.
+        (deciding,) = _SHARD.unpack_from(entry.body)
+        if any(one.kind is EntryKind.COMMIT and one.transaction == name for one in logs[deciding]):
+            yield earlier.get(name, []), entry
+
+
+def _copy_for_archive(logs: Mapping[int, SegmentedLog], wal: SegmentedLog) -> None:
+    """Copy all timestamped entries in time order. Recovery ignores these copies."""
+    for time_us, number, entry in heapq.merge(*(_dated(number, log) for number, log in logs.items())):
+        kind = EntryKind.OPERATIONS if entry.kind is EntryKind.PREPARE else entry.kind
+        body = [] if kind is EntryKind.ABORT else records.encode({number: _operations(entry)})
+        wal.append(EntryKind.ARCHIVE_ONLY, entry.transaction, [bytes([kind]), *body], time_us)
+
+
+def _dated(number: int, log: SegmentedLog) -> Iterator[tuple[int, int, Entry]]:
+    return ((one.term, number, one) for one in log if one.term and one.kind is not EntryKind.COMMIT_PREPARED)
+
+
+def _operations(entry: Entry) -> bytes:
+    """In a COMMIT they follow the list of participants; a PREPARE has the deciding shard before that."""
+    if entry.kind is EntryKind.OPERATIONS:
+        return entry.body
+    if entry.kind is EntryKind.COMMIT_PREPARED:
+        raise LogDamagedError(
+            f"the WAL lacks the PREPARE record of transaction {entry.transaction}",
+            hint="Restore the whole directory from one backup.",
+        )
+    at = _SHARD.size if entry.kind is EntryKind.PREPARE else 0
+    (count,) = _COUNT.unpack_from(entry.body, at)
+    return entry.body[at + _COUNT.size + count * _SHARD.size :]

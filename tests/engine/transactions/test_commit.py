@@ -1,0 +1,104 @@
+"""Concurrent commits: what they share, what they wait for, and how they fail."""
+
+from __future__ import annotations
+
+import errno
+import threading
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import NotShownError, OperationalError
+from duckraft.engine.transactions.transaction import State
+from tests.engine.damage import error_of, make, values, values_in, wal_of
+from tests.engine.replication.in_process import wait_for
+
+KEYS = range(10, 15)
+
+
+@pytest.fixture
+def database(tmp_path: Path) -> Iterator[Database]:
+    make(tmp_path / "db")
+    with Database.open(tmp_path / "db", threads=1) as database:
+        yield database
+
+
+def insert_on_both_shards(database: Database, key: int) -> None:
+    with database.session() as session:
+        session.execute("BEGIN")
+        for each in (key, key + 100):
+            session.execute("INSERT INTO t VALUES (?, 1)", [each])
+        session.execute("COMMIT")
+
+
+def commit_during_one_fsync(database: Database, sync: Mock) -> list[Future[None]]:
+    """The finished commits of `KEYS`, which were all logged before the first fsync returned."""
+    log, logged = wal_of(database), threading.Event()
+    expected = log.last_sequence + len(KEYS)
+    log._sync = lambda _: sync(logged.wait(30))
+    with ThreadPoolExecutor(len(KEYS)) as pool:
+        commits = [pool.submit(insert_on_both_shards, database, key) for key in KEYS]
+        wait_for(lambda: log.last_sequence == expected)
+        assert sum(values(database.session()).values()) == 0
+        logged.set()
+    assert log.last_sequence == expected
+    return commits
+
+
+def test_commits_of_the_same_shards_are_one_record_each_and_share_an_fsync(database: Database) -> None:
+    sync = Mock()
+    for commit in commit_during_one_fsync(database, sync):
+        commit.result()
+    assert sync.call_count in (1, 2)
+    assert sum(values(database.session()).values()) == 2 * len(KEYS)
+
+
+def test_a_failed_fsync_leaves_all_logged_commits_in_doubt(database: Database) -> None:
+    sync = Mock(side_effect=OSError(errno.EIO, "I/O error"))
+    assert {error_of(commit.result).sqlstate for commit in commit_during_one_fsync(database, sync)} == {
+        "40003"
+    }
+    assert sync.call_count == 1
+    assert sum(values(database.session()).values()) == 0
+
+
+def test_no_commit_overtakes_one_that_could_not_be_applied(
+    database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    apply = Mock(side_effect=NotShownError("out of memory"))
+    with monkeypatch.context() as patch:
+        patch.setattr("duckraft.engine.transactions.writer.ShardWriter.apply", apply)
+        commits = commit_during_one_fsync(database, Mock())
+    assert all(isinstance(commit.exception(), NotShownError) for commit in commits)
+    assert apply.call_count == 1
+    database.close()
+    assert sum(values_in(tmp_path / "db").values()) == 2 * len(KEYS)
+
+
+def test_a_paused_shard_delays_only_its_own_commits(database: Database) -> None:
+    transactions, session = database.gateway.transactions, database.session()
+    with ThreadPoolExecutor(1) as pool, transactions.stores[1].mutex:
+        waiting = pool.submit(insert_on_both_shards, database, 10)
+        wait_for(lambda: any(one.state is State.COMMITTING for one in list(transactions.active.values())))
+        session.execute("UPDATE t SET v = 5 WHERE k = 1")
+        assert not waiting.done()
+    waiting.result()
+    assert sum(values(session).values()) == 7
+
+
+def test_an_interrupt_after_logging_stops_further_writes(
+    database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    session = database.session()
+    with monkeypatch.context() as patch:
+        patch.setattr(database.gateway.transactions.gate, "committing", Mock(side_effect=KeyboardInterrupt))
+        with pytest.raises(KeyboardInterrupt):
+            session.execute("UPDATE t SET v = 1 WHERE k = 1")
+    with pytest.raises(OperationalError, match="a commit was interrupted"):
+        session.execute("UPDATE t SET v = 2 WHERE k = 1")
+    database.close()
+    assert values_in(tmp_path / "db")[1] == 1

@@ -1,0 +1,27 @@
+"""Commits survive simulated power cuts, and each planted fault is found."""
+
+from __future__ import annotations
+
+import pytest
+
+from .events import Violation
+from .wal import Bug, Simulation
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_no_crash_loses_reorders_or_splits_a_commit(seed: int) -> None:
+    simulation = Simulation(seed)
+    simulation.run()
+    assert all(simulation.counts[event] for event in ("concurrent commit", "checkpoint", "crash"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", Bug)
+def test_a_planted_fault_is_found(bug: Bug) -> None:
+    def live_through_all() -> None:
+        for seed in range(1, 21):
+            Simulation(seed, bug).run()
+
+    with pytest.raises(Violation):
+        live_through_all()

@@ -1,0 +1,300 @@
+"""The real commit path, WAL and recovery of three shards, on a disk that may lose power at any system call.
+
+Overlapping commits are stopped after logging and released in reverse order, while checkpoints and open loads compete
+for the WAL. The process may also be killed, even during recovery, and the disk may be full.
+
+What must hold, live and after every crash (anything else raises Violation): the shards have all acknowledged commits
+and a prefix of those in progress, each completely, once, and in WAL order.
+Leaves to others: torn writes of DuckDB's files, which change only in checkpoints, between the watched calls.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import shutil
+import tempfile
+import threading
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import ExitStack, closing, nullcontext, suppress
+from enum import Enum, auto
+from pathlib import Path
+from random import Random
+from typing import Any
+from unittest.mock import patch
+
+from duckraft.engine.catalog.model import REFERENCE_SHARD
+from duckraft.engine.errors import Error
+from duckraft.engine.storage import duck, shard
+from duckraft.engine.storage import log as shard_log
+from duckraft.engine.storage.log import EntryKind, SegmentedLog
+from duckraft.engine.testing import crashpoints
+from duckraft.engine.transactions import commit
+from duckraft.engine.transactions.local_wal import ALL_SHARDS, LocalWal, save_checkpoints
+from duckraft.engine.transactions.transaction import Transaction
+from duckraft.engine.transactions.transactions import Transactions
+from duckraft.engine.transactions.writer import ShardWriter
+from tests.engine.crashing_disk import CrashingDisk, KilledError
+
+from .events import Violation
+
+SHARDS = (REFERENCE_SHARD, 0, 1)
+STEPS = 30
+_HEAD_START_S = 0.02
+"""How long a thread gets to overtake one that it should wait for."""
+DATABASE = "0123456789abcdef0123456789abcdef"
+
+Row = tuple[int, int]
+"""A shard, and the number of a transaction that has put a row there."""
+
+
+def table(number: int) -> str:
+    """The table of a shard, for SQL."""
+    return shard.qualified(number, "main", "t")
+
+
+def file_of(files: Path, number: int) -> Path:
+    return files / f"{number}.duckdb"
+
+
+def make_files(files: Path) -> None:
+    """The shards' files, with empty tables."""
+    files.mkdir()
+    with duck.open_instance(threads=1) as instance:
+        for number in SHARDS:
+            shard.create(instance, number, file_of(files, number), DATABASE)
+            duck.execute(instance, f"CREATE TABLE {table(number)} (number INTEGER)")
+            duck.execute(instance, f"CHECKPOINT {shard.alias(number)}")
+
+
+class Bug(Enum):
+    """What is done wrong."""
+
+    NO_FSYNC = auto()
+    """A commit is acknowledged before it is durable."""
+    OUT_OF_ORDER = auto()
+    """A commit does not wait for the earlier ones of its shards."""
+    CHECKPOINT_OVERTAKES = auto()
+    """A checkpoint does not wait for the commits in progress."""
+    TRUNCATES_OTHER_SHARDS = auto()
+    """One shard's checkpoint deletes records that other shards need."""
+    TRUNCATES_OPEN_LOADS = auto()
+    """The records of an open transaction are not retained."""
+
+
+_PATCHES: Mapping[Bug, tuple[object, str, object]] = {
+    Bug.NO_FSYNC: (LocalWal, "wait", lambda *_: None),
+    Bug.OUT_OF_ORDER: (commit, "_wait_for", lambda _: None),
+    Bug.CHECKPOINT_OVERTAKES: (commit.ShardMutex, "__enter__", lambda _: None),
+    Bug.TRUNCATES_OTHER_SHARDS: (LocalWal, "retain", lambda *_: None),
+    Bug.TRUNCATES_OPEN_LOADS: (
+        LocalWal,
+        "append_operations",
+        lambda wal, name, number, body: wal._append(EntryKind.OPERATIONS, name, {number: body}),
+    ),
+}
+
+
+class Node:
+    """The shards, open. logs, files: the directories of the WAL and of their files."""
+
+    def __init__(self, logs: Path, files: Path, segment_bytes: int) -> None:
+        self.transactions = Transactions(lambda _: nullcontext())
+        self.wal = self.transactions.local_wal = LocalWal(logs, DATABASE, os.fdatasync)
+        self.wal.log._segment_bytes = segment_bytes
+        self.instance = duck.open_instance(threads=1)
+        try:
+            for number in SHARDS:
+                shard.attach(self.instance, number, file_of(files, number), DATABASE)
+                self.transactions.add_shard(number, self.instance)
+            self.transactions.recover(self.instance)
+        except BaseException:
+            self.close()
+            raise
+
+    def rows(self) -> list[Row]:
+        """By shard, in the order of their commits."""
+        queries = [f"SELECT {number}, number FROM {table(number)} ORDER BY rowid" for number in SHARDS]
+        return [row for query in queries for row in duck.rows(self.instance, query)]
+
+    def begin(self, rows: Sequence[Row], *, is_load: bool) -> Transaction:
+        """Insert rows in a new transaction. is_load: log them ahead of the commit."""
+        transaction = self.transactions.begin("test")
+        for home, number in rows:
+            connection = self.instance.cursor()
+            writer = ShardWriter(self.transactions.stores[home], connection, transaction.id, rebuilds=False)
+            transaction.writers[home] = writer
+            writer.begin()
+            writer.execute(f"INSERT INTO {table(home)} VALUES ({number})")
+            if is_load:
+                writer.log_all()
+        return transaction
+
+    def close(self) -> None:
+        """Without a checkpoint. A process that was killed only gives up what it had open."""
+        with suppress(KilledError):
+            self.wal.log.close()
+        for store in self.transactions.stores.values():
+            store.close()
+        self.instance.close()
+
+
+class Simulation:
+    """One run."""
+
+    def __init__(self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] | None = None) -> None:
+        self.counts: Counter[str] = Counter()
+        self._rng = Random(seed)
+        self._bug = bug
+        self._trace = trace or (lambda _: None)
+        self._segment_bytes = self._rng.choice((1, 300, 1000))
+        self._numbers = itertools.count()
+        self._committed: list[Row] = []
+        self._in_progress: list[list[Row]] = []
+        self._open: list[tuple[Transaction, list[Row]]] = []
+        self._stopped = threading.local()
+        self._is_killed = False
+
+    def run(self) -> None:
+        """Raises Violation."""
+        with ExitStack() as stack:
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            self._logs, self._files = folder / "wal", folder / "files"
+            make_files(self._files)
+            stack.enter_context(patch.object(shard_log, "_PREALLOCATED_BYTES", 100))
+            stack.enter_context(patch.object(crashpoints, "reach", self._reach))
+            if self._bug is not None:
+                stack.enter_context(patch.object(*_PATCHES[self._bug]))
+            self._disk = CrashingDisk(self._logs, self._rng, self._check_crash, share=0)
+            stack.enter_context(self._disk.watched())
+            SegmentedLog.open(self._logs, database_id=DATABASE, shard=ALL_SHARDS, sync=os.fdatasync).close()
+            save_checkpoints(self._logs, {})
+            self._disk._share, self._disk.is_killed = 0.02, self._kill
+            try:
+                self._recover()
+                for _ in range(STEPS):
+                    self._step()
+                self._restart()
+            except Error as error:
+                raise Violation(f"{error.sqlstate}: {error.message}") from error
+            finally:
+                self._disk._share = 0
+                with suppress(KilledError):
+                    self._node.wal.log.close()
+                self._node.instance.close()
+
+    def _count(self, event: str) -> None:
+        self.counts[event] += 1
+        self._trace(event)
+
+    def _step(self) -> None:
+        steps = (self._commit, self._begin, self._roll_back, self._checkpoint, self._restart)
+        try:
+            self._rng.choices(steps, (4, 3, 1, 4, 2))[0]()
+            self._check(self._node)
+        except (KilledError, Error):
+            if not self._is_killed:
+                raise
+        if self._is_killed:
+            self._count("kill")
+            self._restart()
+
+    def _kill(self) -> bool:
+        self._is_killed = self._is_killed or self._rng.random() < 0.01
+        return self._is_killed
+
+    def _check_crash(self, copy: Path) -> None:
+        self._count("crash")
+        files = copy.with_name("files after a crash")
+        shutil.copytree(self._files, files)
+        try:
+            with closing(Node(copy, files, self._segment_bytes)) as node:
+                self._check(node)
+        finally:
+            shutil.rmtree(files)
+
+    def _check(self, node: Node) -> None:
+        found, allowed = node.rows(), itertools.accumulate(self._in_progress, initial=self._committed)
+        if all(found != sorted(rows, key=lambda row: row[0]) for rows in allowed):
+            raise Violation(f"found {found}; committed {self._committed}, in progress {self._in_progress}")
+
+    def _restart(self) -> None:
+        self._count("restart")
+        self._node.close()
+        self._recover()
+
+    def _recover(self) -> None:
+        while True:
+            self._is_killed = False
+            with suppress(KilledError):
+                self._node = Node(self._logs, self._files, self._segment_bytes)
+                self._check(self._node)
+                self._committed, self._in_progress, self._open = self._node.rows(), [], []
+                return
+
+    def _begin(self) -> None:
+        number = next(self._numbers)
+        rows = [(home, number) for home in self._rng.sample(SHARDS, self._rng.randint(1, len(SHARDS)))]
+        self._open.append((self._node.begin(rows, is_load=self._rng.random() < 0.5), rows))
+
+    def _roll_back(self) -> None:
+        if self._open:
+            self._count("rollback")
+            self._node.transactions.roll_back(self._open.pop()[0])
+
+    def _checkpoint(self) -> None:
+        for number in self._rng.sample(SHARDS, self._rng.randint(1, len(SHARDS))):
+            if self._node.transactions.stores[number].checkpoint():
+                self._count("checkpoint")
+
+    def _commit(self) -> None:
+        """Commit some of the open transactions concurrently."""
+        self._begin()
+        self._rng.shuffle(self._open)
+        count = self._rng.randint(1, len(self._open))
+        with ThreadPoolExecutor(count + 1) as pool, ExitStack() as releases:
+            futures = [one for _ in range(count) if (one := self._log_commit(pool, releases))]
+            if futures and self._rng.random() < 0.4:
+                store = self._node.transactions.stores[self._in_progress[-1][0][0]]
+                futures.append(pool.submit(store.checkpoint))
+                wait(futures[-1:], 5 * _HEAD_START_S)
+        for future in futures:
+            future.result()
+        self._committed += itertools.chain(*self._in_progress)
+        self._in_progress = []
+
+    def _log_commit(self, pool: ThreadPoolExecutor, releases: ExitStack) -> Future[Any] | None:
+        """Start a commit that stops after its record is appended; None if the disk was full."""
+        transaction, rows = self._open.pop()
+        stopped, released = threading.Event(), threading.Event()
+
+        def run() -> None:
+            self._stopped.events = stopped, released
+            self._node.transactions.commit(transaction)
+
+        is_full = self._rng.random() < 0.1
+        self._disk.is_full = lambda: is_full
+        self._in_progress.append(rows)
+        future = pool.submit(run)
+        future.add_done_callback(lambda _: stopped.set())
+        releases.callback(wait, [future], _HEAD_START_S)
+        releases.callback(released.set)
+        stopped.wait()
+        self._disk.is_full = lambda: False
+        if not future.done():
+            self._count("commit" if len(self._in_progress) == 1 else "concurrent commit")
+            return future
+        error = future.exception()
+        if not (isinstance(error, Error) and error.sqlstate == "53100" and error.outcome_known):
+            future.result()
+        self._count("full disk")
+        self._in_progress.pop()
+        return None
+
+    def _reach(self, name: str) -> None:
+        if name == "decision-appended":
+            stopped, released = self._stopped.events
+            stopped.set()
+            released.wait()
