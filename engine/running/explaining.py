@@ -140,6 +140,8 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     node_of = context.gateway.node_of if spread is None else spread.node_of
     values = values_of(plan, body, node_of, costs, nodes)
     lines = explain(plan, body, node_of, costs, nodes)
+    if plan.shard is not None:
+        _add_path(context, body, lines, values)
     if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
         from .reading import cached
 
@@ -239,7 +241,17 @@ def _explain_change(
         return groups.get(place) or context.gateway.node_of(place)
 
     values = values_of_change(verb, routes, node_of, costs, changed)
-    return told(explain_change(verb, routes, node_of, costs, changed), values, parts)
+    lines = explain_change(verb, routes, node_of, costs, changed)
+    if routes and not groups:
+        _add_path(context, statement.text, lines, values)
+    return told(lines, values, parts)
+
+
+def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> None:
+    from .dml.point.execution import path_of
+
+    values["path"] = path_of(context, sql)
+    lines.append(f"  path: {values['path']}")
 
 
 def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:

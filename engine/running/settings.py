@@ -8,7 +8,7 @@ from collections.abc import Callable
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway import listing
 from ..gateway.consistency import Consistency
-from ..gateway.own_settings import OWN, READABLE, REVOCABLE_READS, VARIABLE, size_bytes
+from ..gateway.own_settings import FAST_PATH, OWN, READABLE, REVOCABLE_READS, VARIABLE, size_bytes
 from ..results.result import Result
 from ..sql.dialect import Dialect
 from ..sql.durations import milliseconds
@@ -245,6 +245,7 @@ _EFFECTS: dict[str, Callable[[Context, str], None]] = {
     "duckraft_binding": _set_binding,
     "duckraft_catalog_version": _set_catalog_version,
     "duckraft_switches": _set_switches,
+    FAST_PATH: lambda _context, _value: None,
     REVOCABLE_READS: lambda _context, _value: None,  # Reads look at the value itself.
     "statement_timeout": _set_statement_timeout,
     "lock_timeout": _set_lock_timeout,

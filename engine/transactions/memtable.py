@@ -41,7 +41,6 @@ class Memtable:
         self._active, self._sequence = WriteSet(), 0
         self._frozen: tuple[WriteSet, int] | None = None
         """What is being flushed, or has failed to be, with its last sequence."""
-        self._flushed = 0
         self._flushing = threading.Lock()
 
     @property
@@ -72,14 +71,14 @@ class Memtable:
     def flush(self) -> None:
         """Bring all writes into DuckDB. Raises OperationalError if it does not take them now."""
         with self._lock:
-            wanted = self._sequence
-            if not self._active.tables and self._frozen is None:
+            wanted = self._active if self._active.tables else None
+            if wanted is None and self._frozen is None:
                 return
         with self._flushing, interruption.undisturbed():
             if self._frozen is not None:
                 self._write(*self._frozen, is_retry=True)
             with self._lock:
-                if self._flushed >= wanted:
+                if self._active is not wanted:
                     return
                 frozen = self._active, self._sequence
                 self._frozen, self._active = frozen, WriteSet()
@@ -112,7 +111,7 @@ class Memtable:
             ) from None
         self._applied(sequence)
         with self._lock:
-            self._frozen, self._flushed = None, sequence
+            self._frozen = None
             self.flushes += 1
 
     def _query(self, sql: str, parameters: Parameters) -> list[Row]:

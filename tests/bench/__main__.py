@@ -24,6 +24,7 @@ from . import (
     load,
     memory,
     nodes,
+    oltp,
     options,
     output,
     overhead,
@@ -62,6 +63,7 @@ def main() -> None:
 
 
 main.add_command(analytics.tpcds)
+main.add_command(oltp.oltp)
 main.add_command(analytics.dashboard)
 
 

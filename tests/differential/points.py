@@ -159,7 +159,8 @@ def _outcome(session, sql, parameters=None):
         result = session.execute(sql, parameters)
         return result.tag, result.columns, sorted(map(repr, result.fetchall()))
     except Error as error:
-        return error.sqlstate
+        # Two rows may fail on two shards, and either is reported.
+        return error.sqlstate[:2] if "), (" in sql else error.sqlstate
 
 
 def _session(database, mode):

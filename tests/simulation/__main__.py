@@ -75,7 +75,7 @@ _add(
 )
 _add(
     "memtable",
-    "Commits that DuckDB gets later than the log, with readers, flushes that fail, and crashes.",
+    "The memtable and the row cache, with interleaved lookups, commits, flushes and failures.",
     memtable.Simulation,
     memtable.Bug,
 )

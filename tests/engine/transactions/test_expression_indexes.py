@@ -12,7 +12,6 @@ from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.transactions.expression_indexes import expression_indexes
-from duckraft.engine.transactions.group import SmallWrite
 from tests.engine.gateway.support import contents, error_of, rows
 
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, s VARCHAR) SHARD BY HASH (id)"
@@ -81,41 +80,6 @@ def test_what_the_transaction_has_mended_or_taken_back_is_committed(session: Ses
     ):
         session.execute(statement)
     assert rows(session, "SELECT id FROM t WHERE CAST(s AS INTEGER) = 30") == [(30,)]
-
-
-def test_others_that_write_at_the_same_time_are_committed(database: Database, session: Session) -> None:
-    session.execute("INSERT INTO t VALUES (?, ?)", [30, "1"])
-    store = database.gateway.transactions.stores[0]
-    indexes = [one for one in expression_indexes(database.gateway.instance) if one.number == store.number]
-    assert len(indexes) == 1
-    writes = [
-        SmallWrite(
-            "x",
-            f"INSERT INTO t VALUES ({key}, '{text}')",
-            None,
-            False,
-            "INSERT INTO t VALUES ",
-            f"({key}, '{text}')",
-        )
-        for key, text in ((40, "1"), (41, "abc"), (42, "2"))
-    ]
-    for write in writes:
-        write.indexes = indexes
-    store.group._settle(list(writes))
-    assert [write.error is None for write in writes] == [True, False, True]
-    assert rows(session, "SELECT id FROM t WHERE id >= 40 ORDER BY id") == [(40,), (42,)]
-
-
-def test_only_new_rows_are_read(database: Database, session: Session) -> None:
-    for key in range(20, 24):
-        session.execute("INSERT INTO t VALUES (?, '1')", [key])
-    connections = [
-        one for store in database.gateway.transactions.stores.values() for one in store.group._groups.values()
-    ]
-    assert connections
-    for connection in connections:  # Without DuckDB's optimiser, the whole table would be.
-        plan = connection.execute("EXPLAIN SELECT 1 FROM t WHERE rowid >= 5").fetchall()[0][1]
-        assert "Filters: rowid" in plan
 
 
 def test_a_row_that_a_foreign_key_changes_is_refused(database: Database, session: Session) -> None:

@@ -17,18 +17,20 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
-from duckraft.engine.gateway.connections.transactions import SessionTransactions
+from duckraft.engine.gateway.connections.write_sets import SessionWriteSets
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.testing import crashpoints
 from duckraft.engine.transactions import store
 from duckraft.engine.transactions.gathering import Gathering
-from duckraft.engine.transactions.memtable import CALM, FLUSH_ROWS, Memtable
+from duckraft.engine.transactions.memtable import Memtable
+from duckraft.engine.transactions.row_cache import RowCache
+from duckraft.engine.transactions.write_set import WriteSet
 from duckraft.engine.types import Parameters
 
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, v INTEGER) SHARD BY HASH (id) SHARDS 2"
 INSERT = "INSERT INTO t VALUES (?, ?)"
-ENOUGH = 4 * CALM
+ENOUGH = 32
 
 
 @pytest.fixture
@@ -53,7 +55,7 @@ def memtables(database: Database) -> list[Memtable]:
 
 def waiting(database: Database) -> bool:
     """Whether some rows are not in DuckDB."""
-    return any(memtable._entries for memtable in memtables(database))
+    return any(memtable._active.tables for memtable in memtables(database))
 
 
 def listed(first: int) -> str:
@@ -105,22 +107,22 @@ def test_rows_are_found_beside_system_tables(database: Database, session: Sessio
 def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for number in range(500, 508):  # Rows that bypass the memtable make it forget its keys.
-        session.execute("INSERT INTO t VALUES (?, 1) ON CONFLICT DO NOTHING", [number])
+    for number in range(500, 508):  # Writes in DuckDB clear the row cache.
+        session.execute("INSERT INTO t SELECT ?, 1", [number])
     rows = duck.rows
     other = database.session()
     beside = threading.Thread(target=other.execute, args=(f"INSERT INTO t VALUES {listed(1000)}",))
 
     def slowly(connection: duck.Connection, sql: str, parameters: Parameters = None) -> list[tuple[Any, ...]]:
         found = rows(connection, sql, parameters)
-        if "stats(" in sql and beside.ident is None:
+        if 'WHERE "id"' in sql and beside.ident is None:
             beside.start()
             beside.join(0.2)  # It may have to wait for this.
         return found
 
     monkeypatch.setattr(duck, "rows", slowly)
     session.execute("BEGIN")
-    session.execute(INSERT, [2000, 1])
+    session.execute(f"INSERT INTO t VALUES {listed(900)}")
     session.execute("ROLLBACK")
     beside.join()
     for number in range(1000, 1008):
@@ -177,18 +179,17 @@ def test_keys_below_the_highest_come_in_once(database: Database, session: Sessio
 def test_a_key_is_taken_though_others_changed_the_shard_before_its_commit(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    other, write = database.session(), SessionTransactions.write_rows
+    other, write = database.session(), SessionWriteSets.finish
 
-    def interleaved(*arguments: Any) -> bool:
-        is_taken = write(*arguments)
+    def interleaved(*arguments: Any) -> None:
+        write(*arguments)
         monkeypatch.undo()
         other.execute(
             "UPDATE t SET v = 0 WHERE id IN (0, 1, 2, 3, 4, 5, 6, 7)"
         )  # All that was known of keys is forgotten,
         other.execute(f"INSERT INTO t VALUES {listed(2000)}")  # and read again.
-        return is_taken
 
-    monkeypatch.setattr(SessionTransactions, "write_rows", interleaved)
+    monkeypatch.setattr(SessionWriteSets, "finish", interleaved)
     session.execute(f"INSERT INTO t VALUES {listed(1000)}")
     with pytest.raises(IntegrityError):
         other.execute(f"INSERT INTO t VALUES {listed(1000)}")
@@ -217,7 +218,7 @@ for number in range(100_000):
 """
     with subprocess.Popen([sys.executable, "-c", child], stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
-        told = [int(process.stdout.readline()) for _ in range(FLUSH_ROWS // 2)]
+        told = [int(process.stdout.readline()) for _ in range(500)]
         process.send_signal(signal.SIGKILL)
         told += [int(line) for line in process.stdout.read().split("\n")[:-1]]
     with Database.open(tmp_path / "data") as database:
@@ -331,7 +332,7 @@ def test_a_flush_that_fails_loses_nothing(
         raise OperationalError("no room", sqlstate="53200")
 
     with monkeypatch.context() as patched:
-        patched.setattr(Memtable, "_commit", no_room)
+        patched.setattr(WriteSet, "run", no_room)
         with pytest.raises(Error, match=r"could not make committed rows visible on .*: no room") as raised:
             session.execute("SELECT count(*) FROM t")
         assert raised.value.sqlstate == "53200"
@@ -343,14 +344,11 @@ def test_a_flush_that_fails_loses_nothing(
 def test_a_flush_that_was_interrupted_behind_its_commit_doubles_nothing(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    commit = Memtable._commit
-
-    def interrupted(*arguments: object) -> None:
-        commit(*arguments)  # type: ignore[arg-type]
+    def interrupted(*_: object) -> None:
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patched:
-        patched.setattr(Memtable, "_commit", interrupted)
+        patched.setattr(RowCache, "_follow", interrupted)
         with pytest.raises(KeyboardInterrupt):
             session.execute("SELECT count(*) FROM t")
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(ENOUGH,)]

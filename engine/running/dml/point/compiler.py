@@ -120,7 +120,10 @@ def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | No
 def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) -> Evaluate:
     """The new value of a column; for None, its default."""
     kind = plan.table.layout.fields[at][1]
-    if node is not None and compiler.written(node).upper() != "DEFAULT":
+    is_word = isinstance(node, exp.Var) or (
+        isinstance(node, exp.Column) and not node.table and not node.this.quoted
+    )
+    if node is not None and not (is_word and node.name.upper() == "DEFAULT"):
         return compiler.value(node, kind)
     if (default := plan.table.defaults.get(plan.table.columns[at].name)) is None:
         return NULL.evaluate

@@ -103,7 +103,7 @@ def run_serial(context: Context, statement: Statement, run: Callable[[Statement]
 
 def path_of(context: Context, sql: str) -> str:
     """For EXPLAIN: what runs a statement when it is repeated, and why. Raises errors.Error."""
-    found = lately(sql)
+    found = lately(sql.strip())
     plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
     if isinstance(plan, str):
         return f"DuckDB ({plan})"

@@ -112,13 +112,13 @@ def test_a_shape_is_forgotten_when_definitions_change(session: Session, shapes: 
     sql = "INSERT INTO t (k) VALUES (?)"
     shapes.learn(sql, [1])
     before = known(shapes, sql, [1])
-    assert before.row is not None
+    assert before.shape.is_replayable
     session.execute("ALTER TABLE t ALTER n SET DEFAULT random() * 10")
     assert shapes.find(sql, [1]) is None
     shapes.learn(sql, [1])
     after = known(shapes, sql, [1])
     assert not after.shape.is_replayable
-    assert after.row is None
+    assert not after.shape.is_replayable
 
 
 def test_of_changes_that_can_break_a_key_only_inserts_of_constants_are_known(
@@ -194,46 +194,6 @@ def test_what_a_shape_gives(shapes: WriteShapes, sql: str, tag: str, returning: 
     shapes.learn(sql, [1])
     shape = known(shapes, sql, [1]).shape
     assert (shape.tag, shape.returning) == (tag, returning)
-
-
-@pytest.mark.parametrize(
-    ("sql", "parameters", "head", "row"),
-    [
-        ("INSERT INTO t VALUES (?, ?, ?)", [1, "x", 2], "INSERT INTO t VALUES ", "(?, ?, ?)"),
-        ("insert into t (k, v) values ($1, $2)", [1, "x"], "insert into t (k, v) values ", "(?, ?)"),
-        ("INSERT INTO t VALUES (-1, 'it''s', 2.50)", None, "INSERT INTO t VALUES ", "(-1, 'it''s', 2.50)"),
-        ("INSERT INTO t VALUES (?, 'x', 7 + ?)", [1, 2], "INSERT INTO t VALUES ", "(?, 'x', 7 + ?)"),
-        ("INSERT INTO t VALUES (?, NULL, DEFAULT)", [1], "INSERT INTO t VALUES ", "(?, NULL, DEFAULT)"),
-    ],
-)
-def test_an_insert_of_one_row_can_be_written_with_others(
-    shapes: WriteShapes, sql: str, parameters: Parameters, head: str, row: str
-) -> None:
-    shapes.learn(sql, parameters)
-    found = known(shapes, sql, parameters)
-    assert found.shape.row_text is not None
-    assert (found.shape.row_text.head, found.row) == (head, row)
-
-
-@pytest.mark.parametrize(
-    ("sql", "parameters"),
-    [
-        ("INSERT INTO t VALUES (?, ?, random())", [1, "x"]),
-        ("INSERT INTO t (k) VALUES (?), (?)", [1, 1]),
-        ("INSERT INTO t (k, n) VALUES ($2, $1)", [1, 1]),
-        ("INSERT INTO t (k, n) VALUES ($1, $1)", [1]),
-        ("INSERT INTO t (k) VALUES ($k)", {"k": 1}),
-        ("INSERT INTO t (k) VALUES (?) ON CONFLICT DO NOTHING", [1]),
-        ("INSERT INTO t (k) VALUES (?) RETURNING k", [1]),
-        ("INSERT OR REPLACE INTO t (k) VALUES (?)", [1]),
-        ("WITH x AS (SELECT 1) INSERT INTO t (k) VALUES (?)", [1]),
-        ("UPDATE t SET n = 1 WHERE k = ?", [1]),
-    ],
-)
-def test_any_other_write_runs_alone(shapes: WriteShapes, sql: str, parameters: Parameters) -> None:
-    shapes.learn(sql, parameters)
-    found = shapes.find(sql, parameters)
-    assert found is None or found.row is None
 
 
 TYPES = (

@@ -13,10 +13,10 @@ import pytest
 
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
-from duckraft.engine.transactions.memtable import CALM
 
 pytestmark = pytest.mark.sql
 
+ROUNDS = 5
 VALUES: dict[str, list[Any]] = {
     "TINYINT": [127, -128, 128, 1.5, "7", True],
     "INTEGER": [2**31 - 1, -(2**31), 2**31, "x"],
@@ -48,7 +48,7 @@ def test_values_are_as_duckdb_takes_them(session: Session, kind: str) -> None:
         plain.execute(table)
         given = [None, *VALUES[kind]]
         number = 0
-        for _ in range(CALM):
+        for _ in range(ROUNDS):
             for value in given:
                 row = [number, value, VALUES[kind][0] if number % 5 else value]
                 number += 1
@@ -68,12 +68,12 @@ def test_values_are_as_duckdb_takes_them(session: Session, kind: str) -> None:
 def test_literals_are_read_as_duckdb_reads_them(session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2")
     texts = ["'it''s'", "007.50", "12", "1e3", "'7'", "NULL", "upper('a')", "-5"]
-    for number in range(CALM * len(texts)):
+    for number in range(ROUNDS * len(texts)):
         session.execute(f"INSERT INTO t VALUES ({number}, {texts[number % len(texts)]})")
     found = session.execute("SELECT v, count(*) FROM t GROUP BY v ORDER BY v").fetchall()
     with duckdb.connect() as plain:
         parts = " UNION ALL ".join(f"SELECT CAST({text} AS VARCHAR) AS v" for text in texts)
-        expected = plain.execute(f"SELECT v, {CALM} FROM ({parts}) ORDER BY v").fetchall()
+        expected = plain.execute(f"SELECT v, {ROUNDS} FROM ({parts}) ORDER BY v").fetchall()
     assert found == expected
 
 
@@ -91,7 +91,7 @@ def test_what_a_table_demands_holds(session: Session, columns: str) -> None:
     session.execute(f"CREATE TABLE t ({columns}) SHARD BY HASH (id) SHARDS 2")
     with duckdb.connect() as plain:
         plain.execute(f"CREATE TABLE t ({columns})")
-        for number in range(CALM * 6):
+        for number in range(ROUNDS * 6):
             for sql, values in (
                 ("INSERT INTO t (id, v) VALUES (?, ?)", [2 * number, [None, 4, 7][number % 3]]),
                 ("INSERT INTO t (id) VALUES (?)", [2 * number + 1]),

@@ -9,8 +9,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
+from duckraft.engine.gateway.connections import write_sets
 from duckraft.engine.session import Session
-from duckraft.engine.transactions.memtable import FLUSH_ROWS
 
 pytestmark = pytest.mark.slow
 
@@ -40,7 +40,11 @@ def insert(session: Session, first: int, count: int) -> None:
 def held(session: Session) -> int:
     """How many rows wait in the session's transaction."""
     transaction = session.transaction
-    return 0 if transaction is None else sum(len(part.rows) for part in transaction.held.values())
+    return (
+        0
+        if transaction is None
+        else sum(len(one.rows) for part in transaction.write_sets.values() for one in part.tables.values())
+    )
 
 
 def count(session: Session) -> int:
@@ -129,16 +133,19 @@ def test_savepoints_have_the_rows_before_them(filled: Session) -> None:
     assert count(filled) == MANY + 2
 
 
-def test_more_rows_than_may_wait_are_all_there(tmp_path: Path, database: Database, session: Session) -> None:
+def test_more_rows_than_may_wait_are_all_there(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, database: Database, session: Session
+) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE t SET v = 9 WHERE id = 0")
-    insert(session, 1, 5 * FLUSH_ROWS)
-    assert 0 < held(session) < 4 * FLUSH_ROWS
+    monkeypatch.setattr(write_sets, "FLUSH_BYTES", 400 * MANY)
+    insert(session, 1, 5 * MANY)
+    assert 0 < held(session) < 4 * MANY
     session.execute("COMMIT")
     database.close()
     with Database.open(tmp_path / "data") as again:
         found = again.session().execute("SELECT count(*), count(DISTINCT id), sum(v) FROM t").fetchall()
-        assert found == [(5 * FLUSH_ROWS + 1, 5 * FLUSH_ROWS + 1, 5 * FLUSH_ROWS + 9)]
+        assert found == [(5 * MANY + 1, 5 * MANY + 1, 5 * MANY + 9)]
 
 
 def test_a_snapshot_gets_its_rows_at_once(session: Session) -> None:

@@ -1,0 +1,127 @@
+"""Small transactions beside PostgreSQL: pgbench and sysbench on one server, three replicas and two groups.
+
+Each workload runs on PostgreSQL and on duckraft in turn, with prepared statements, after a warm-up of equal length.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+import statistics
+import subprocess
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+import psycopg
+
+from tests.cluster.processes import Cluster, node
+from tests.proxy import postgresql
+
+from .grouped import FAILURE_TIMEOUT, wait_for_groups
+from .pgbench import MISSING, pgbench, rate_of
+from .serving import served
+
+CLIENTS = "8"
+DEPLOYMENTS = ("server", "replicas", "groups")
+_REPORT = """
+    SELECT (SELECT sum(total) FROM (SELECT sum(abalance) AS total FROM pgbench_accounts GROUP BY bid) AS a),
+        (SELECT sum(tbalance) FROM pgbench_tellers), (SELECT sum(bbalance) FROM pgbench_branches)
+"""
+"""Its three sums are equal unless it sees half a transaction."""
+
+
+def _tpcb(address, seconds, *options):
+    return [rate_of(pgbench("-n", "-M", "prepared", "-c", CLIENTS, "-T", str(seconds), *options, address))]
+
+
+def _mixed(address, seconds):
+    """The rates of TPC-B and of the reports that one more session runs meanwhile."""
+    with ThreadPoolExecutor(1) as pool, psycopg.connect(address, autocommit=True) as connection:
+        writing, took_s = pool.submit(_tpcb, address, seconds), []
+        while not writing.done():
+            began = time.perf_counter()
+            sums = connection.execute(_REPORT).fetchone()
+            took_s.append(time.perf_counter() - began)
+            if len(set(sums)) > 1:
+                raise click.ClickException(f"a report saw half a transaction: {sums}")
+        return [*writing.result(), 1 / statistics.median(took_s)]
+
+
+def _sysbench(address, *arguments):
+    target = [f"--pgsql-{part.replace('dbname', 'db')}" for part in address.split()]
+    command = ["sysbench", "oltp_read_write", "--db-driver=pgsql", "--table-size=100000", *target, *arguments]
+    done = subprocess.run(command, capture_output=True, text=True)
+    if done.returncode:
+        raise click.ClickException(f"sysbench failed: {done.stdout[-1000:]}")
+    return [float(rate) for rate in re.findall(r"transactions: +\d+ +\(([\d.]+)", done.stdout)]
+
+
+WORKLOADS = {
+    "tpcb": _tpcb,
+    "select": lambda address, seconds: _tpcb(address, seconds, "-S"),
+    "mixed": _mixed,
+    "sysbench": lambda address, seconds: _sysbench(
+        address, f"--threads={CLIENTS}", f"--time={seconds}", "run"
+    ),
+}
+
+
+@contextmanager
+def _deployed(kind, memory_limit):
+    """The address of a new deployment."""
+    resources = ["--shards", "4", "--threads", "2", "--memory-limit", memory_limit]
+    with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder:
+        if kind == "server":
+            with served(Path(folder, "data"), resources) as server:
+                yield server.address
+                click.echo(f"server: {server.resident_bytes() >> 20} MiB resident", err=True)
+            return
+        nodes = 3 if kind == "replicas" else 2
+        with Cluster(
+            Path(folder), nodes, lambda place: [*node(place), *resources], failure_timeout=FAILURE_TIMEOUT
+        ) as cluster:
+            primary = cluster.primary()
+            if kind == "groups":
+                for name in cluster.nodes:
+                    primary.ask(f"CREATE REPLICATION GROUP on_{name} ON NODES ({name})")
+                primary.ask("SET CLUSTER replicas = 1")
+                wait_for_groups(cluster)
+            host, port = primary.place.postgres.split(":")
+            yield f"host={host} port={port} user=test dbname=test"
+
+
+def _load(address, scale, workloads):
+    pgbench("-i", "-q", "-I", "dtpGv", "-s", str(scale), address)
+    if "sysbench" in workloads:
+        _sysbench(address, "prepare")
+
+
+@click.command()
+@click.argument("workloads", nargs=-1, type=click.Choice(list(WORKLOADS)))
+@click.option("--on", "deployments", multiple=True, type=click.Choice(DEPLOYMENTS), default=DEPLOYMENTS)
+@click.option("--scale", default=10, show_default=True, help="pgbench's, in 100,000 accounts.")
+@click.option("--seconds", default=10, show_default=True, help="Of each run and each warm-up.")
+@click.option("--memory-limit", default="4GB", show_default=True, help="The row cache gets an eighth.")
+def oltp(workloads, deployments, scale, seconds, memory_limit):
+    """pgbench and sysbench: duckraft's rate divided by PostgreSQL's."""
+    if not (shutil.which("pgbench") and shutil.which("sysbench") and postgresql.is_installed()):
+        raise click.ClickException(f"{MISSING}; and `apt install sysbench`")
+    workloads, table = workloads or list(WORKLOADS), {"": list(deployments)}
+    with postgresql.private_server() as reference:
+        _load(reference, scale, workloads)
+        for kind in deployments:
+            with _deployed(kind, memory_limit) as address:
+                _load(address, scale, workloads)
+                for name in workloads:
+                    _, theirs, _, ours = (
+                        WORKLOADS[name](one, seconds) for one in (reference, reference, address, address)
+                    )
+                    for row, rate, base in zip((name, "its reports"), ours, theirs, strict=False):
+                        table.setdefault(row, []).append(f"{rate / base:.3f} ({rate:.0f}/{base:.0f})")
+                        click.echo(f"{kind}, {row}: {table[row][-1]}", err=True)
+    for row, cells in table.items():
+        click.echo(f"{row:<12}" + "".join(f"{cell:>22}" for cell in cells))

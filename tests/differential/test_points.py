@@ -1,0 +1,10 @@
+"""The fast path gives what DuckDB's path gives."""
+
+import pytest
+
+from .points import compare
+
+
+@pytest.mark.slow
+def test_point_statements_have_the_same_results_errors_and_effects():
+    assert compare(seed=1, count=1500) > 300
