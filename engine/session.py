@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from . import forking
 from .access.masking import masked
@@ -44,17 +44,17 @@ from .sql.statement import Statement
 from .storage import duck
 from .storage.interruption import Running
 from .transactions.transaction import State
-from .types import Parameters, quote_string
+from .types import Parameters, Row, quote_string
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from .database import Database
     from .dialects.translation import Translation
-    from .planner.lookup import Lookup
     from .planner.plan import Plan
     from .resolving.resolver import Resolver
     from .running.describing import Described
+    from .running.dml.point.lookups import Lookup
     from .sql.search_path import SearchPath
     from .transactions.transaction import Transaction
 
@@ -361,32 +361,25 @@ class Session:
         return known
 
     def lookup(self, sql: str) -> Lookup | None:
-        """How the one row that a query with the parameter `$1` asks for is found by its key; None if it asks for more.
+        """A prepared query as a lookup in the row cache; None if it is none.
 
         Raises errors.Error if the client may not run it.
         """
         if self.client.protocol != EMBEDDED:
             permission.check(self.context, Statement(sql))
-        return self.context.plans.lookup(sql, self.context.gateway.catalog)
+        from .running.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
 
-    def begin_lookup(self, lookup: Lookup, sql: str) -> bool:
-        """Whether the row that `lookup` finds is what running its text would give now, and for this session."""
-        context = self.context
-        is_usual = context.plans_are_shared and not context.has_own_state and not context.temporaries
-        if not is_usual or self._closed or self.in_transaction or context.statement_timeout_s is not None:
-            return False
-        catalog = context.gateway.catalog
-        if lookup.catalog_version != catalog.version or catalog.uncommitted is not None:
-            return False
-        if context.gateway.cluster is not None and not context.reads.is_met(context.gateway.cluster):
-            return False
-        self.statement, self.since = sql, time.time()
-        return True
+        return find_lookup(self.context, sql)
 
-    def end_lookup(self, rows: int, key: object = None) -> None:
-        """What `begin_lookup` was asked about was looked up, in the place of running its text. rows: so many."""
-        execution = Execution(self.statement, self.name, self.since, self.client.user, (key,), rows=rows)
-        self.context.gateway.monitor.finish(execution, time.time() - self.since)
+    def look_up(self, lookup: Lookup, sql: str, parameters: list[Any]) -> list[Row] | None:
+        """The rows of a lookup, counted as a statement, if they are in memory; else None. Never blocks."""
+        began = time.time()
+        rows = None if self._closed or self.in_transaction else lookup.cached(self.context, parameters)
+        if rows is not None:
+            self.statement, self.since = sql, began
+            execution = Execution(sql, self.name, began, self.client.user, parameters, rows=len(rows))
+            self.context.gateway.monitor.finish(execution, time.time() - began)
+        return rows
 
     def catch_up(self) -> None:
         """Wait until the session's node of a cluster shows what its reads must include now. Raises errors.Error."""

@@ -105,7 +105,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
     def session(self) -> Session:
         """The client's session, made when it is first needed."""
         if self._session is None:
-            self._session = self.served.database.session(self.client())
+            self._session = self.served.session(self.client())
             self._session.begin_with(self.initial_settings())
         return self._session
 
@@ -301,9 +301,9 @@ class Connection(asyncio.Protocol, Speaking[M]):
                 return
         self._received_bytes += len(data)
         messages = self._messages(data)
-        if is_quick and self.look_up(messages):
+        if is_quick and (answer := self.look_up(messages)) is not None:
             self._received_bytes = 0
-            self._working = True
+            self._write(answer)
             return
         self._put(messages)
 
@@ -386,18 +386,6 @@ class Connection(asyncio.Protocol, Speaking[M]):
                 self._changed.notify()
             limits = self.server.limits
             self._is_full = len(self._inbox) >= limits.inbox or self._received_bytes >= limits.inbox_bytes
-        if starts:
-            self._own()
-            self.server.workers.start(self._work)
-        self._pause_or_resume()
-
-    def go_on(self, messages: list[M | Fatal]) -> None:
-        """A row was looked up: handle what has come meanwhile. messages: what is to be handled first. In the loop."""
-        with self._changed:
-            self._inbox.extendleft(reversed(messages))
-            self._working = bool(self._inbox) or self.lost or self._retiring
-            self.last_used_at = time.monotonic()
-            starts = self._working
         if starts:
             self._own()
             self.server.workers.start(self._work)

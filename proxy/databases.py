@@ -25,8 +25,6 @@ from duckraft.engine.admin import console
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.databases import MAIN, Permit
-from duckraft.engine.lazy import dataclass
-from duckraft.engine.running.reading.lookups import Lookups
 from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
 
 if TYPE_CHECKING:
@@ -46,34 +44,24 @@ _ASIDE = ".aside"
 """Behind the name of a directory that is no database yet, or none any more. Those of databases have no dot."""
 
 
-@dataclass(frozen=True, slots=True)
-class Served:
-    """A database that is open, and who looks up its rows for many clients at once."""
-
-    database: Database
-    lookups: Lookups[Connection[Any]]
-
-
 class Databases:
     """Safe for threads; all methods but `names` and `exists` may block.
 
-    serve: has a database ready for clients. connections: gives those of the server.
+    connections: gives those of the server.
     """
 
     def __init__(
         self,
         main: Database,
-        serve: Callable[[Database], Served],
         connections: Callable[[], Collection[Connection[Any]]],
     ) -> None:
-        self.main = serve(main)
-        self._serve = serve
+        self.main = main
         self._connections = connections
         directory = main.gateway.directory
         self._path = None if directory is None else directory.path / "databases"
         self._names = {name.lower(): name for name in self._found()}
         """By folded name, as it was written. It is replaced, never changed."""
-        self._open: dict[str, Served] = {}
+        self._open: dict[str, Database] = {}
         self._lock = threading.Lock()
         """Held while one is made, opened, entered or dropped. Clients of the main one never wait for it."""
 
@@ -91,7 +79,7 @@ class Databases:
         of_main: the names that mean the main one to this client, unless a database was made with one of them.
         """
         if name.lower() not in self._names:
-            self.main.database.gateway.access.check_database(name, (*of_main, *self._names.values()))
+            self.main.gateway.access.check_database(name, (*of_main, *self._names.values()))
             if name.lower() in map(str.lower, of_main):
                 return
         with self._lock:
@@ -111,7 +99,7 @@ class Databases:
             if template is not None:
                 self._close_template(template, permit)
             if self._path is None:
-                self._open[name.lower()] = self._serve(self._made(None, name, owner))
+                self._open[name.lower()] = self._made(None, name, owner)
             else:
                 self._make_files(self._path, name, owner, template)
             self._names = {**self._names, name.lower(): name}
@@ -128,7 +116,7 @@ class Databases:
         with self._lock:
             name = self._known(name)
             if permit is not None:  # Else it need not be opened, which one that is damaged cannot be.
-                permit(self._opened(name).database.catalog.access)
+                permit(self._opened(name).catalog.access)
             self._close(name, force=force)
             path = None if self._path is None else _directory(self._path, name)
             if path is not None:
@@ -144,10 +132,9 @@ class Databases:
         """The server has no clients any more: close all but the main one."""
         with self._lock:
             opened, self._open, self._names = self._open, {}, {}
-        self.main.lookups.close()
         for name, served in opened.items():
             try:
-                _close(served)
+                served.close()
             except Error as error:
                 log.error("could not close database %s: %s", name, error)
 
@@ -169,15 +156,15 @@ class Databases:
             raise ProgrammingError(f'database "{name}" does not exist', sqlstate="3D000")
         return known
 
-    def _opened(self, name: str) -> Served:
+    def _opened(self, name: str) -> Database:
         name = self._known(name)
         if name.lower() not in self._open and self._path is not None:
-            database = self.main.database.open_beside(name, _directory(self._path, name))
-            self._open[name.lower()] = self._serve(database)
+            database = self.main.open_beside(name, _directory(self._path, name))
+            self._open[name.lower()] = database
         return self._open[name.lower()]
 
     def _made(self, path: Path | None, name: str, owner: str) -> Database:
-        database = self.main.database.open_beside(name, path)
+        database = self.main.open_beside(name, path)
         try:
             database.gateway.access.change(lambda access: access.with_owner(THE_DATABASE, owner))
         except BaseException:
@@ -210,7 +197,7 @@ class Databases:
                 "copy any other database, use EXPORT DATABASE and IMPORT DATABASE.",
             )
         if permit is not None:
-            permit(self._opened(name).database.catalog.access)
+            permit(self._opened(name).catalog.access)
         self._close(self._known(name), force=False)
 
     def _close(self, name: str, *, force: bool) -> None:
@@ -221,7 +208,7 @@ class Databases:
         end = time.monotonic() + LEAVING_S
         for connection in self._clients(served) if force else ():
             connection.hang_up()
-        while count := max(len(self._clients(served)), _sessions_of_clients(served.database)):
+        while count := max(len(self._clients(served)), _sessions_of_clients(served)):
             if time.monotonic() > end:
                 raise OperationalError(
                     f'database "{name}" is being accessed by other users',
@@ -231,20 +218,15 @@ class Databases:
                 )
             time.sleep(_LOOK_S)
         del self._open[name.lower()]
-        _close(served)
+        served.close()
 
-    def _clients(self, served: Served) -> list[Connection[Any]]:
+    def _clients(self, served: Database) -> list[Connection[Any]]:
         return [one for one in self._connections() if one.served is served]
 
     def _sync(self) -> None:
         if self._path is not None:
             with _files(f'cannot fsync "{self._path}"'):
                 sync_directory(self._path)
-
-
-def _close(served: Served) -> None:
-    served.lookups.close()
-    served.database.close()
 
 
 def _sessions_of_clients(database: Database) -> int:

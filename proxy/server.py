@@ -22,12 +22,11 @@ from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.running.reading.lookups import Answered, Lookups
 from duckraft.engine.sql.classify import StatementKind
 
 from .address import Address
 from .crowd import Crowd
-from .databases import Databases, Served
+from .databases import Databases
 from .limits import Limits
 from .log_ins import LogIns
 from .workers import Work, Workers
@@ -113,7 +112,7 @@ class Server:
         self._beside = ThreadPoolExecutor(1, "duckraft-stopping")
         # Its thread is there from now on, so that a server can stop which gets no other any more.
         self._beside.submit(int).result()
-        self.databases = Databases(database, self._served, lambda: self.connections.copy())
+        self.databases = Databases(database, lambda: self.connections.copy())
         database.gateway.databases = self.databases
         self.loop = asyncio.get_running_loop()
         self.thread = threading.get_ident()
@@ -316,18 +315,6 @@ class Server:
     async def beside(self, work: Work) -> None:
         """Do something that takes its time, of what is to be done when the server stops."""
         await self.loop.run_in_executor(self._beside, work)
-
-    def _served(self, database: Database) -> Served:
-        return Served(database, Lookups(database.gateway, self.workers.start, self._looked_up))
-
-    def _looked_up(self, answered: list[Answered[Connection[Any]]]) -> None:
-        """Rows were looked up, in a worker: the event loop sends them."""
-
-        def tell() -> None:
-            for one in answered:
-                one.client.looked_up(one.rows)
-
-        self.loop.call_soon_threadsafe(tell)
 
     def hurry(self) -> None:
         """Cancel what still runs, and hang up. A client that does not read its answers loses them."""

@@ -6,7 +6,7 @@ Leaves to others: the socket, the threads, the order of messages (`connection.py
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import ClassVar, Generic, TypeVar
 
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.sessions import Client
@@ -66,16 +66,9 @@ class Speaking(Generic[M]):
         """Whether these bytes may be for `look_up`, so that the loop must see them. Called in a worker."""
         return False
 
-    def look_up(self, messages: list[M | Fatal]) -> bool:  # noqa: ARG002  (for those who take some)
-        """Have a row looked up if that is all these messages ask for; whether it is. Called in the event loop.
-
-        `looked_up` is called later; until then nothing else of this client's is handled.
-        """
-        return False
-
-    def looked_up(self, rows: list[tuple[Any, ...]] | None) -> None:
-        """The row was looked up: none, or one; or that did not work. Called in the event loop."""
-        raise NotImplementedError
+    def look_up(self, messages: list[M | Fatal]) -> bytes | None:  # noqa: ARG002  (for those who take some)
+        """The answer to messages that only look up a cached row; None for any others. Called in the event loop."""
+        return None
 
     def handle(self, message: M) -> None:
         """Do what a message asks for. Called in a worker; may block. Raises ConnectionLost."""

@@ -1,7 +1,7 @@
 """The plan cache: statements that are known are not parsed again.
 
-Three things are kept: by shape, how statements that went to one shard find their shard; by text, and by the types of
-the parameters and the shards that these need, whole plans; by text, which queries are lookups.
+Two things are kept: by shape, how statements that went to one shard find their shard; by text, and by the types of
+the parameters and the shards that these need, whole plans.
 Promises: bounded; an entry is good for one catalog version only; what is found here is what planning anew would give. A
 shape leaves out only values of literals and parameters, and routing is worked out for those each time.
 """
@@ -18,11 +18,10 @@ from functools import lru_cache
 from typing import Any, TypeVar
 from uuid import UUID
 
-from ..catalog.model import Catalog, Table, UniqueKey
+from ..catalog.model import Table, UniqueKey
 from ..sql.fingerprint import fingerprint, lately, literal_value
 from ..types import Parameters
 from .comparison import Comparison, Constant
-from .lookup import Lookup, find_lookup
 from .plan import Plan
 from .planner import Planned, RoutedShape
 from .route import RefRouter
@@ -68,7 +67,6 @@ class PlanCache:
         self._shapes: OrderedDict[str, RoutedShape] = OrderedDict()
         self._plans: OrderedDict[str, Plan] = OrderedDict()
         self._routers: OrderedDict[str, tuple[int, tuple[RefRouter, ...]]] = OrderedDict()
-        self._lookups: OrderedDict[str, tuple[int, Lookup | None]] = OrderedDict()
         self._has_unique_keys = False
         self._lock = threading.Lock()
 
@@ -133,18 +131,6 @@ class PlanCache:
                 key = _with_shards(key, planned.routers, parameters)
             _put(self._plans, key, planned.plan, self._capacity)
 
-    def lookup(self, text: str, catalog: Catalog) -> Lookup | None:
-        """The lookup that a query with one parameter is; None if it is none."""
-        version, found = self._lookups.get(text, (-1, None))
-        if version == catalog.version or len(text) > LONGEST_TEXT:
-            return found
-        with self._lock:
-            version, found = self._lookups.get(text, (-1, None))
-            if version != catalog.version:  # Else another thread has made the one that all are to share.
-                found = find_lookup(text, catalog)
-                _put(self._lookups, text, (catalog.version, found), self._capacity)
-        return found
-
     def forget(self, question: str) -> None:
         """Drop the plans that were chosen by an estimate which has proved wrong."""
         with self._lock:
@@ -160,7 +146,6 @@ class PlanCache:
             self._shapes.clear()
             self._plans.clear()
             self._routers.clear()
-            self._lookups.clear()
 
 
 _remembered = lru_cache(CAPACITY)(fingerprint)

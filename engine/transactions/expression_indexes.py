@@ -4,7 +4,7 @@ DuckDB evaluates the expressions of an index when it commits, unless the index i
 then the log has the change. A row for which `CAST(s AS INTEGER)` fails would be committed, and could never be shown.
 Promises: such a row is refused with DuckDB's own error, before any log has the commit. Tables without such indexes cost
 nothing.
-Leaves to others: when this is asked (`transactions.py`, `group.py`), rows that a log has all the same (`recovery.py`).
+Leaves to others: when this is asked (`transactions.py`), rows that a log has all the same (`recovery.py`).
 """
 
 from __future__ import annotations

@@ -385,7 +385,7 @@ class LinesConnection(Connection[Message]):
         if self._sent is None:
             from .sent_rows import SentRows  # Late: it needs Arrow.
 
-            self._sent = SentRows(self.served.database.gateway.scratch.path, is_trusted=self.is_trusted)
+            self._sent = SentRows(self.served.gateway.scratch.path, is_trusted=self.is_trusted)
         self._sent.add(data)
 
     def _forget_rows(self) -> None:

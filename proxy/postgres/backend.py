@@ -30,7 +30,7 @@ from ..connection import ConnectionLost
 from ..server import RUN_WHILE_PAUSED, Listening
 from . import messages, writer
 from .link import Link
-from .lookups import LookupSeries, binds_lookup, lookup_series
+from .lookups import answer_lookup, binds_lookup
 from .preparing import (
     DEFINITIONS,
     OUTSIDE,
@@ -102,14 +102,14 @@ class Backend:
                 log.exception("unexpected error while handling %s", type(message).__name__)
             self._failed(message, as_error(error))
 
-    def lookup(self, series: list[messages.Message]) -> LookupSeries | None:
-        """The lookup that messages ask for, if that is all they do.
+    def lookup(self, series: list[messages.Message]) -> bytes | None:
+        """The answer to messages that only look up a cached row; None for any others.
 
         Called in the event loop, while nothing else is handled.
         """
         if self._implicit or self._portals or self._state.in_transaction:
             return None
-        return lookup_series(series, self._state)
+        return answer_lookup(series, self._state)
 
     def may_look_up(self, data: bytes) -> bool:
         """Whether bytes that begin with Bind may be a series for `lookup`. Called in a worker, between two series."""

@@ -19,7 +19,6 @@ from duckraft.engine.errors import Error, NotSupportedError, OperationalError, P
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog.activity import process
-from duckraft.engine.running.reading.lookups import Asked
 
 from ..connection import Connection, ConnectionLost
 from ..databases import NAMES_OF_MAIN
@@ -27,7 +26,6 @@ from ..log_ins import came_too_early
 from ..tls import ALPN
 from . import messages, writer
 from .backend import Backend
-from .lookups import LookupSeries
 from .reader import sasl_initial_response, with_data_joined
 from .state import ClientState
 from .states import Conversation, State
@@ -87,8 +85,6 @@ class PostgresConnection(Connection[messages.Message]):
         self._application = ""
         self._backend: Backend | None = None
         self._series: Series | None = None
-        self._lookup: LookupSeries | None = None
-        """What the client waits for."""
         self._known: dict[bytes, bytes] = {}
         """Answers to series that are answered alike each time, by their bytes."""
 
@@ -147,34 +143,14 @@ class PostgresConnection(Connection[messages.Message]):
             and self._conversation.is_between_messages
         )
 
-    def look_up(self, messages: list[Any]) -> bool:
-        """Have a row looked up, if that is all these messages ask for."""
+    def look_up(self, messages: list[Any]) -> bytes | None:
+        """The answer to messages that only look up a cached row."""
         backend = self._backend
         if backend is None or not backend.has_lookups or self._conversation.state is not State.READY:
-            return False
-        series = backend.lookup(messages)
-        if series is None or not self.server.may_run.is_set():
-            return False
-        self._lookup = series
-        self.served.lookups.ask(Asked(self, series.lookup, series.number, series.key))
-        return True
-
-    def looked_up(self, rows: list[tuple[Any, ...]] | None) -> None:
-        """The row was looked up."""
-        series, self._lookup = self._lookup, None
-        if series is None:
-            return
-        try:
-            answer = None if rows is None else series.answer(rows)
-        except Exception:  # The backend, which meets it next, tells the client.
-            answer = None
-        if rows is None or answer is None:
-            self.go_on(list(series.messages))
-            return
-        series.session.end_lookup(len(rows), series.key)
-        self.listening.statements += 1
-        self._write(answer)
-        self.go_on([])
+            return None
+        answer = backend.lookup(messages) if self.server.may_run.is_set() else None
+        self.listening.statements += answer is not None
+        return answer
 
     def _begin_series(self, data: bytes, found: list[messages.Message]) -> None:
         """Watch how these messages are answered, if they are a whole series: it may be known next time."""
@@ -299,7 +275,7 @@ class PostgresConnection(Connection[messages.Message]):
             options = parameters.pop("options", "")
             settings = {name: value for name, value in parameters.items() if not name.startswith("_pq_.")}
             start = {**self.server.settings_of(self._user), **settings, **_options(options)}
-            state = ClientState(self.served.database, lambda: self.session, start, self._facts())
+            state = ClientState(self.served, lambda: self.session, start, self._facts())
             self._number = process(state.session.name)
         except Error as error:
             self._leave(error)

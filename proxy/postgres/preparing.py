@@ -45,7 +45,7 @@ from .written import KnownTexts, Written
 
 if TYPE_CHECKING:
     from duckraft.engine.dialects.translation import Translation
-    from duckraft.engine.planner.lookup import Lookup
+    from duckraft.engine.running.dml.point.lookups import Lookup
     from duckraft.engine.sql.search_path import SearchPath
 
 _CHANGES = frozenset(
@@ -289,8 +289,9 @@ class Preparer:
         if prepared.runs == _SEEN_OFTEN and may_be_lookup(prepared):
             if prepared.described is None:
                 self.describe(prepared)
-            prepared.lookup = self._state.session.lookup(prepared.text)
-            self.has_lookups = self.has_lookups or prepared.lookup is not None
+            lookup, told = self._state.session.lookup(prepared.text), self.known_columns(prepared) or ()
+            if lookup is not None and _types_of(lookup.plan.columns) == _types_of(told):
+                prepared.lookup, self.has_lookups = lookup, True
 
     def describe(self, prepared: Prepared) -> None:
         declared = [duckdb_type(oid) for oid in prepared.types]
@@ -314,7 +315,7 @@ def _without_defaults(sql: str) -> str:
 
 def may_be_lookup(prepared: Prepared) -> bool:
     """Whether it is worth finding out if a statement looks up a row by its key."""
-    return prepared.kind is StatementKind.QUERY and len(prepared.types) == 1 and not prepared.is_catalog
+    return prepared.kind is StatementKind.QUERY and bool(prepared.types) and not prepared.is_catalog
 
 
 def is_silent(prepared: Prepared) -> bool:

@@ -222,7 +222,7 @@ class Conversation:
     async def _begin_fed(
         self, query: Query, sql: str, calls: Sequence[Call]
     ) -> tuple[list[LogicalType], list[str]]:
-        directory = self.attachment.served.database.gateway.scratch.path
+        directory = self.attachment.served.gateway.scratch.path
         rows = {call.stream_id: call.row for call in calls}
         query.streams = {stream_id: Stream(row, directory) for stream_id, row in rows.items()}
         try:

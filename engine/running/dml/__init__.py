@@ -1,11 +1,8 @@
 """DML: the choice of execution path, bulk loading, and writes that are computed at the gateway.
 
 - `changes.py` opens the transaction, locks what `targets.py` reports, and continues in `dml.py`.
-- `small_writes.py` handles small writes of a known shape. It finds the shard and the lock without parsing, and shares a
-  DuckDB transaction among waiting writes.
-- `plain_rows.py` validates simple rows in DuckDB's place, so that they are committed to the WAL alone and wait in a
-  memtable. Five rows on five shards then take a thirtieth of the time. Inside BEGIN, such rows are buffered until
-  COMMIT (`gateway/connections/held_rows.py`).
+- `point` runs statements by primary key on a write set, without DuckDB. Everything else is a DuckDB transaction.
+- `small_writes.py` finds the shard and the lock of other writes of a known shape without parsing.
 - `VALUES` for a single shard, and an `UPDATE` or `DELETE` that shards can evaluate alone, run there as the user's SQL.
 - For other DML and `MERGE`, `computed_rows.py` and `merge.py` compute the affected rows in one query, and
   `staged_change.py` applies them to the shards.

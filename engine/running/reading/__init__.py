@@ -11,7 +11,5 @@
 - `cached.py` serves the result cache. An entry records the versions that its shards had before the query began, so
   writers need not invalidate it. `cacheable.py` admits only an allowlist of query constructs. Rows are copied as they
   pass to the reader (`results/answers.py`), so large results still stream.
-- `lookups.py` combines prepared single-row lookups from many clients into one query, because DuckDB replans for every
-  value.
 - `row_locks.py` implements `SELECT … FOR UPDATE`.
 """

@@ -10,14 +10,14 @@ Leaves to others: the messages that carry the data (`backend.py`).
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import date, datetime
+from datetime import MAXYEAR, MINYEAR, date
 from typing import TYPE_CHECKING
 
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import DataError, Error, ProgrammingError
 from duckraft.engine.results.result import Result
 from duckraft.engine.running.dml.columns import insertable_columns
-from duckraft.engine.running.dml.plain_rows import PlainTargets
+from duckraft.engine.running.dml.point.plans import PointPlans
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.storage.text_files.doubts import is_other_order, other_order
@@ -40,10 +40,6 @@ if TYPE_CHECKING:
 _BATCH_ROWS = 8192
 _FEW_ROWS = 256
 """Up to here a list of values is inserted faster than Arrow."""
-
-
-_INFINITE = frozenset({date.min, date.max, datetime.min, datetime.max})
-"""What Python has for DuckDB's `infinity` and `-infinity`, which are other values."""
 
 
 class CopyIn:
@@ -128,17 +124,17 @@ class CopyIn:
                     self._spool.add(prepared_batch(batch, self._targets) if is_text else batch)
 
     def _insert_few(self, spool: Spool) -> int | None:
-        """Insert rows as a list of values if the logs of the shards can commit them alone; None if they cannot."""
-        gateway = self._state.session.context.gateway
-        is_plain = gateway.shared(PlainTargets).find(self._insert("VALUES")) is not None
-        if not is_plain or self._text.condition is not None:
+        """Insert rows as a list of values if that can take the fast path; None if it cannot."""
+        gateway, row = self._state.session.context.gateway, f"({', '.join('?' * len(self.columns))})"
+        plans, shape = gateway.shared(PointPlans), self._insert(f"VALUES {row}")
+        plans.accept(shape)
+        if plans.find(shape, ()) is None or self._text.condition is not None:
             return None
         with gateway.asking(about_rows=False) as connection:
             duck.register(connection, HANDED_IN, spool.reader())
             rows = duck.rows(connection, self._query())
-        if any(value in _INFINITE for values in rows for value in values):
+        if any(_may_be_inexact(value) for values in rows for value in values):
             return None
-        row = f"({', '.join('?' * len(self.columns))})"
         text = self._insert(f"VALUES {', '.join([row] * len(rows))}")
         return self._state.session.execute(text, [value for values in rows for value in values]).rowcount
 
@@ -284,3 +280,8 @@ def _filled(state: ClientState, text: CopyText) -> tuple[Column, ...]:
     if len({column.lower() for column in text.columns}) != len(text.columns):
         raise ProgrammingError("a column is specified more than once", sqlstate="42701")
     return tuple(known[column.lower()] for column in text.columns)
+
+
+def _may_be_inexact(value: object) -> bool:
+    """Whether it is what DuckDB's client gives for infinity."""
+    return isinstance(value, date) and value.year in (MINYEAR, MAXYEAR)

@@ -1,4 +1,4 @@
-"""Clients that ask for rows by their keys are answered as by any other road, together."""
+"""Clients that ask for rows by their keys get from the event loop what a worker would answer."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import psycopg
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.running.reading.lookups import Asked, Key, Lookups
+from duckraft.engine.running.dml.point.lookups import Lookup
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.proxy.serving import Serving, serving
 
@@ -43,16 +43,16 @@ def server(database: Database) -> Iterator[Serving]:
 
 
 @pytest.fixture
-def asked(monkeypatch: pytest.MonkeyPatch) -> list[Key]:
+def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     """The keys that were looked up."""
-    keys: list[Key] = []
-    usual = Lookups.ask
+    keys: list[Any] = []
+    usual = Lookup.cached
 
-    def ask(self: Lookups[Any], one: Asked[Any]) -> None:
-        keys.append(one.key)
-        usual(self, one)
+    def cached(lookup: Lookup, context: Any, parameters: list[Any]) -> Any:
+        keys.extend(parameters)
+        return usual(lookup, context, parameters)
 
-    monkeypatch.setattr(Lookups, "ask", ask)
+    monkeypatch.setattr(Lookup, "cached", cached)
     return keys
 
 
@@ -102,7 +102,7 @@ def client(server: Serving) -> Iterator[Client]:
 @pytest.mark.parametrize("code", [0, 1])
 @pytest.mark.parametrize("is_described", [True, False])
 def test_a_lookup_is_answered_byte_by_byte_like_any_query(
-    client: Client, asked: list[Key], key: int, code: int, is_described: bool
+    client: Client, asked: list[Any], key: int, code: int, is_described: bool
 ) -> None:
     client.ask(frames.parse(QUERY, "s") + frames.SYNC)
     series = frames.bind([str(key).encode()], "s", result_formats=[code])
@@ -112,7 +112,7 @@ def test_a_lookup_is_answered_byte_by_byte_like_any_query(
     assert answers == answers[:1] * 5
 
 
-def test_a_lookup_counts_as_a_statement(database: Database, client: Client, asked: list[Key]) -> None:
+def test_a_lookup_counts_as_a_statement(database: Database, client: Client, asked: list[Any]) -> None:
     client.prepare()
     before = database.gateway.monitor.kinds()["query"]
     client.look_up(7)
@@ -122,7 +122,7 @@ def test_a_lookup_counts_as_a_statement(database: Database, client: Client, aske
 
 
 def test_a_row_is_looked_up_by_its_uuid(
-    database: Database, server: Serving, client: Client, asked: list[Key]
+    database: Database, server: Serving, client: Client, asked: list[Any]
 ) -> None:
     session = database.session()
     session.execute("CREATE TABLE parcel (id UUID PRIMARY KEY, n INTEGER)")
@@ -135,7 +135,7 @@ def test_a_row_is_looked_up_by_its_uuid(
     assert asked == [UUID(int=5)]
 
 
-def test_a_transaction_sees_what_it_has_changed(client: Client, asked: list[Key]) -> None:
+def test_a_transaction_sees_what_it_has_changed(client: Client, asked: list[Any]) -> None:
     client.prepare()
     usual = client.look_up(1)
     client.ask(frames.query("BEGIN; UPDATE account SET balance = -5 WHERE id = 1"))
@@ -148,7 +148,7 @@ def test_a_transaction_sees_what_it_has_changed(client: Client, asked: list[Key]
 
 
 def test_a_worker_leaves_only_lookups_to_the_loop(
-    client: Client, asked: list[Key], monkeypatch: pytest.MonkeyPatch
+    client: Client, asked: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each way from a worker to the loop and back takes longer than many a statement."""
     seen: list[PostgresConnection] = []
@@ -175,7 +175,7 @@ def test_a_worker_leaves_only_lookups_to_the_loop(
     assert belongs_to_loop(lookup)
 
 
-def test_other_messages_may_come_while_a_row_is_looked_up(client: Client, asked: list[Key]) -> None:
+def test_other_messages_may_come_while_a_row_is_looked_up(client: Client, asked: list[Any]) -> None:
     client.prepare()
     usual = [client.look_up(key) for key in range(10)]
     pipelined = b"".join(frames.bind([str(key).encode()], "s") + LOOKUP for key in range(10))
@@ -189,7 +189,7 @@ def test_other_messages_may_come_while_a_row_is_looked_up(client: Client, asked:
     assert len(asked) >= 10
 
 
-def test_a_change_of_the_table_is_seen_at_once(database: Database, client: Client, asked: list[Key]) -> None:
+def test_a_change_of_the_table_is_seen_at_once(database: Database, client: Client, asked: list[Any]) -> None:
     client.prepare("SELECT * FROM account WHERE id = $1")
     client.look_up(3)
     assert asked == [3]
@@ -211,7 +211,7 @@ def test_a_table_that_is_gone_is_an_error(database: Database, client: Client) ->
 
 
 def test_a_right_that_was_taken_away_is_missed_at_once(
-    database: Database, server: Serving, asked: list[Key]
+    database: Database, server: Serving, asked: list[Any]
 ) -> None:
     admin = database.session()
     for sql in ("CREATE USER ada PASSWORD 'secret'", "GRANT SELECT ON account TO ada"):
@@ -227,15 +227,15 @@ def test_a_right_that_was_taken_away_is_missed_at_once(
             connection.execute(query, [4], prepare=True)
 
 
-def test_a_value_that_cannot_be_a_key_goes_the_usual_way(client: Client, asked: list[Key]) -> None:
+def test_a_value_that_cannot_be_a_key_goes_the_usual_way(client: Client, asked: list[Any]) -> None:
     client.prepare()
     assert b"22P02" in client.ask(frames.bind([b"x"], "s") + LOOKUP)[-2][1]
     kinds = [kind for kind, _ in client.ask(frames.bind([None], "s") + LOOKUP)]
     assert kinds == [b"2", b"T", b"C", b"Z"]
-    assert asked == []
+    assert asked == [None]
 
 
-def test_a_paused_server_looks_nothing_up(server: Serving, client: Client, asked: list[Key]) -> None:
+def test_a_paused_server_looks_nothing_up(server: Serving, client: Client, asked: list[Any]) -> None:
     client.prepare()
     server.server.may_run.clear()
     client.socket.sendall(frames.bind([b"1"], "s") + LOOKUP)
@@ -248,29 +248,13 @@ def test_a_paused_server_looks_nothing_up(server: Serving, client: Client, asked
     assert asked == []
 
 
-def test_a_client_that_leaves_while_its_row_is_looked_up_harms_nobody(
-    database: Database, server: Serving, client: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    held: list[tuple[Lookups[Any], Asked[Any]]] = []
-    arrived = threading.Event()
-    usual = Lookups.ask
-
-    def hold(self: Lookups[Any], one: Asked[Any]) -> None:
-        held.append((self, one))
-        arrived.set()
-
-    with closing(Client(server)) as leaving:
-        leaving.prepare()
-        monkeypatch.setattr(Lookups, "ask", hold)
-        leaving.socket.sendall(frames.bind([b"1"], "s") + LOOKUP)
-        assert arrived.wait(60)
-    monkeypatch.setattr(Lookups, "ask", usual)
-    client.prepare()
-    usual(*held[0])
-    assert client.look_up(2)[2][0] == b"D"
-    server.stop()
-    theirs = [session for session in database._sessions if session.client.protocol == "postgres"]
-    assert all(session.closed for session in theirs)
+def test_a_cached_row_needs_no_worker_and_follows_writes(database, client, monkeypatch):
+    client.prepare(runs=3)
+    for balance in (40, 41, 42):
+        database.session().execute("UPDATE account SET balance = ? WHERE id = 1", [balance])
+        assert str(balance).encode() in client.look_up(1)[2][1]
+    monkeypatch.setattr(PostgresConnection, "handle", None)
+    assert b"42" in client.look_up(1)[2][1]
 
 
 def test_a_server_that_stops_answers_the_lookups_under_way(server: Serving, client: Client) -> None:
@@ -282,7 +266,7 @@ def test_a_server_that_stops_answers_the_lookups_under_way(server: Serving, clie
     assert b"57P01" in client._file.read()
 
 
-def test_many_clients_get_their_own_rows(server: Serving, asked: list[Key]) -> None:
+def test_many_clients_get_their_own_rows(server: Serving, asked: list[Any]) -> None:
     wrong: list[object] = []
 
     def work(first: int) -> None:

@@ -234,7 +234,7 @@ def test_writes_with_the_time_are_known(tmp_path: Path, monkeypatch: pytest.Monk
         session.execute("COMMIT")
         session.execute("INSERT INTO k VALUES (8, now())")
         written = rows(session, "SELECT * FROM k UNION ALL FROM e ORDER BY ALL")
-        assert len({since for _, since in written}) == len(written)
+        assert len({since for _, since in written}) == len(written) - 1  # One time for each transaction.
         with pytest.raises(Error) as raised:
             session.execute("INSERT INTO k VALUES ('x', now())")
         assert raised.value.position is not None

@@ -35,10 +35,10 @@ def test_lookups_without_a_worker_keep_to_it(node: Node, replica: Session) -> No
         assert rows(replica, by_key, [1]) == [("a",)]
     lookup = replica.lookup(by_key)
     assert lookup is not None
-    assert not replica.begin_lookup(lookup, by_key)
+    assert not replica.look_up(lookup, by_key, [1])
     replica.execute("SET consistency = bounded")
-    assert replica.begin_lookup(lookup, by_key)
+    assert replica.look_up(lookup, by_key, [1])
     replica.execute("UPDATE t SET n = 'x'")
-    assert not replica.begin_lookup(lookup, by_key)
+    assert not replica.look_up(lookup, by_key, [1])
     node.database.gateway.cluster = None
-    assert replica.begin_lookup(lookup, by_key)
+    assert rows(replica, by_key, [1]) == replica.look_up(lookup, by_key, [1])
