@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from ..errors import Error
 from ..lazy import logger
 from ..sql.collations import collations_in
+from ..sql.names import object_name
 from ..sql.sequences import on_shards
 from ..storage import duck
 from ..storage.shard import PREFIX
@@ -32,6 +33,7 @@ log = logger("duckraft.recovery")
 DATABASE = f"{PREFIX}elsewhere"
 """The database in memory that has the empty tables."""
 
+_CREATE_INDEX = ("CREATE INDEX", "CREATE UNIQUE INDEX")
 ROWID = Column("rowid", "BIGINT")
 
 
@@ -60,6 +62,11 @@ def with_rowid(table: Table) -> Table:
     return replace(table, columns=(*table.columns, ROWID))
 
 
+def index_names(made_by: Sequence[str]) -> set[str]:
+    """The folded names of the indexes in a `GroupedTable.made_by`."""
+    return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
+
+
 def make(connection: duck.Connection, one: GroupedTable) -> None:
     """Make both, also in the place of those that are there. Raises errors.Error."""
     table = one.table
@@ -81,6 +88,10 @@ def _replace(connection: duck.Connection, table: Table, statements: Sequence[str
     duck.execute(connection, "BEGIN")
     try:
         duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
+        for index in index_names(
+            statements
+        ):  # After a rename or a rollback, an outdated table may still have it.
+            duck.execute(connection, f"DROP INDEX IF EXISTS {_schema(table)}.{quote_identifier(index)}")
         for sql in statements:
             duck.execute(connection, on_shards(sql))
     except Error as error:

@@ -5,15 +5,11 @@ Leaves to others: what the groups do about it (`running/distributed`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from ...catalog.model import Catalog, GroupedTable, Stray, Table
 from ...gateway.gateway import Gateway
-from ...sql.names import object_name
+from ...shards.elsewhere import index_names
 from ..context import Context
 from ..switches import MovedError
-
-_CREATE_INDEX = ("CREATE INDEX", "CREATE UNIQUE INDEX")
 
 
 def alter_in_groups(context: Context, table: Table, sql: str) -> None:
@@ -21,11 +17,6 @@ def alter_in_groups(context: Context, table: Table, sql: str) -> None:
     if context.group_ddl is None:  # The table became distributed while the statement waited for its lock.
         raise MovedError
     context.group_ddl.alter(table, sql)
-
-
-def index_names(made_by: Iterable[str]) -> set[str]:
-    """The folded names of the indexes in a `GroupedTable.made_by`."""
-    return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
 
 
 def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:

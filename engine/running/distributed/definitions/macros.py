@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 
 from ....catalog.model import Catalog, Definition, GroupedChange, GroupedTable
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
+from ....shards.elsewhere import index_names
 from ....sql.lexer import significant
 from ....sql.references import Sort, references
 from ....sql.target import find_target, name_of_target
 from ....types import quote_identifier
-from ...defining.distributed_tables import index_names
 from ..connections.sessions import GroupSessions, sessions_of
 from ..names.own_types import written_out
 from .catalog_sync import made_by, refresh

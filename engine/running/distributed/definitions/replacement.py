@@ -2,7 +2,7 @@
 
 The groups have made and filled it under a name of its own (`aside_name`). Then the catalog names it in the place of the
 old one, with a change that is still to be made: from there on it is decided. Each group drops the old table and renames
-the new one. Who dies meanwhile leaves the note, and whoever comes next goes on, as with any change (`schema_changes.py`).
+the new one. After a crash it is finished like any pending change (`schema_changes.py`).
 Promises: statements wait until all groups have the new table by its name.
 Leaves to others: making and filling it (`tables.py`).
 """

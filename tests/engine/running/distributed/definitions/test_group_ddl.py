@@ -105,3 +105,14 @@ def test_a_checkpoint_reaches_each_group_that_is_up(home, groups, monkeypatch, s
     run(other := home.session(), sql)
     (warning,) = other.take_notices()
     assert (done, '"east"' in warning.message) == (["home", "north", "west"], True)
+
+
+def test_a_renamed_table_keeps_its_indexes_and_defaults(session):
+    run(
+        session,
+        "CREATE INDEX i ON t (v)",
+        "ALTER TABLE t RENAME TO u",
+        "INSERT INTO u (id) FROM range(-5, 0)",
+    )
+    assert rows(session, "SELECT table_name, index_name FROM duckdb_indexes()") == [("u", "i")]
+    assert rows(session, "SELECT count(ts) FROM u") == [(1005,)]
