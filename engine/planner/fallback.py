@@ -51,7 +51,7 @@ def plan_fallback(
     for key in dict.fromkeys(key for source in sources for key in source.scans):
         table = catalog.tables[key]
         readers = [one for source, one in zip(sources, analyses, strict=True) if key in source.scans]
-        names = everywhere or _union(one and mentioned_names(one) for one in readers)
+        names = everywhere or _union(mentioned_names(one) if one else None for one in readers)
         scans = [(one, ref) for one in readers if one for ref in one.refs if ref.table is table]
         route, where = _rows(table, [] if needs_all_rows or None in readers else scans, parameters, binder)
         pieces = (f"SELECT {needed_columns(table, names)} FROM ", TableSlot(table), where)

@@ -25,6 +25,7 @@ from ....sql.several import dropped_names, truncated_names
 from ....sql.statement import Statement
 from ....sql.target import name_of_target
 from ...context import Context
+from ...defining.distributed_tables import with_index
 
 _CHANGES_ROWS = frozenset(
     {StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE, StatementKind.MERGE}
@@ -52,7 +53,8 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
     if [lexeme.upper for lexeme in lexemes[:2]] == ["DROP", "INDEX"] or (
         [lexeme.upper for lexeme in lexemes[:3]] == ["COMMENT", "ON", "INDEX"]
     ):
-        return _with_index(context, object_name(statement.text, "INDEX"))
+        table = with_index(context.gateway, object_name(statement.text, "INDEX"))
+        return [] if table is None else [table]
     match statement.kind:
         case StatementKind.TRUNCATE | StatementKind.DROP:
             is_drop = statement.kind is StatementKind.DROP
@@ -76,23 +78,6 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
     if query:
         found += read_by_query(context, query)
     return list({one.table.key: one for one in found}.values())
-
-
-def _with_index(context: Context, name: tuple[str, ...]) -> list[GroupedTable]:
-    """The table that has an index of this name, if one has."""
-    if context.gateway.is_elsewhere(name):
-        return []
-    schema, last = context.gateway.schema_and_name(name)
-    return [
-        one
-        for key, one in context.gateway.catalog.grouped.items()
-        if key[0] == schema.lower()
-        and any(
-            object_name(sql, "INDEX")[-1].lower() == last.lower()
-            for sql in one.made_by
-            if "INDEX" in sql[:20]
-        )
-    ]
 
 
 def explained(statement: Statement) -> Statement:

@@ -143,10 +143,9 @@ def test_what_no_group_can_do_alone_is_computed_at_the_coordinator(session: Sess
     assert session.execute("FROM t ORDER BY id").fetchall() == plain.execute("FROM t ORDER BY id").fetchall()
 
 
-def test_a_name_in_a_string_is_read_or_refused(session: Session) -> None:
+def test_a_name_in_a_string_is_read(session: Session) -> None:
     assert session.execute("SELECT count(*) FROM query_table('t')").fetchall() == [(1000,)]
-    with pytest.raises(ProgrammingError, match='cannot read distributed table "t"'):
-        session.execute("SELECT count(*) FROM query_table(lower('T'))")
+    assert session.execute("SELECT count(*) FROM query_table(lower('T'))").fetchall() == [(1000,)]
 
 
 def test_others_may_use_its_name_for_something_else(session: Session) -> None:
