@@ -152,7 +152,7 @@ class Journal:
         """
         placed: list[Entry] = []
 
-        # A session that has missed a change of primaries may not go on in another term.
+        # No term is opened while a transaction of an earlier one can still get here (`replica.py`).
         term = self._open_term
 
         def note(entry: Entry) -> None:

@@ -247,6 +247,8 @@ class Replica:
         if not self.journal.has_all_before(term):
             return False
         self._end_changes()  # Of who has got a lock, and looked, before all was applied here.
+        if any(one.may_still_log for one in list(self.gateway.transactions.active.values())):
+            return False  # It must find the log closed: its locks and its earlier records are void.
         if self.gateway.catalog.prepares and self.gateway.catalog.standby is None:
             try:
                 self.gateway.transactions.prepared.load(self.gateway.instance)

@@ -100,6 +100,13 @@ class Transaction:
         return self.state in (State.ACTIVE, State.SAVED)
 
     @property
+    def may_still_log(self) -> bool:
+        """Whether it may log a commit despite an abort, which came too late or is not noticed yet. For any thread."""
+        state = self.state
+        is_unstopped = state is State.COMMITTING or (state is State.ACTIVE and self.failure is not None)
+        return is_unstopped and bool(self.writers or self.locked or self.defines)
+
+    @property
     def has_written(self) -> bool:
         """Whether it has changed anything so far, so that its reads differ from those of others."""
         return bool(self.held) or any(writer.changed for writer in self.writers.values())

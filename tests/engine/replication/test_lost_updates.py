@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -15,7 +16,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.replication import journal
 from duckraft.engine.session import Session
 
-from .in_process import Members, wait_for
+from .in_process import Members, others, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -66,6 +67,43 @@ def test_who_has_looked_before_a_commit_was_applied_whose_outcome_was_unknown_ch
             with pytest.raises(Error, match="another node has become the primary"):
                 session.execute("UPDATE counter SET n = 1 WHERE id = 1")
         assert primary.run("SELECT n FROM counter") == [(1,)]
+
+
+@pytest.mark.parametrize("rows", [1, 100_000])
+def test_a_commit_that_stalls_across_a_reelection_is_refused(
+    members: Members, monkeypatch: pytest.MonkeyPatch, rows: int
+) -> None:
+    """Its locks were not in force meanwhile, and the replicas have discarded the records that it had logged."""
+    primary = members.primary()
+    other, log = others(members, primary)[0], primary.replica.journal
+    primary.run("CREATE TABLE t (id BIGINT, v DOUBLE) SHARD BY HASH (id)")
+    stalled, resumed = threading.Event(), threading.Event()
+    holds, has_locks = primary.replica.gateway.transactions.holds, primary.replica._has_locks
+    committing, attempts = holds.committing, []
+
+    def stall():
+        stalled.set()
+        assert resumed.wait(60)
+        return committing()
+
+    def attempt(term):
+        attempts.append(log.has_all_before(term))
+        return has_locks(term)
+
+    monkeypatch.setattr(holds, "committing", stall)
+    monkeypatch.setattr(primary.replica, "_has_locks", attempt)
+    with ThreadPoolExecutor(1) as pool:
+        insert = pool.submit(primary.run, f"INSERT INTO t SELECT range, random() FROM range({rows})")
+        assert stalled.wait(60)
+        log.driver.transfer_leadership(other.number)
+        wait_for(lambda: other.replica.is_primary and not primary.replica.is_primary)
+        other.replica.journal.driver.transfer_leadership(primary.number)
+        wait_for(lambda: primary.replica.is_primary or sum(attempts) > 1)
+        resumed.set()
+    wait_for(lambda: primary.replica.is_primary)
+    other.caught_up()
+    assert [one.run("SELECT count(*) FROM t") for one in (primary, other)] == [[(0,)], [(0,)]]
+    assert isinstance(insert.exception(), journal.NotPrimaryError)
 
 
 def test_counters_agree_with_the_marks_of_what_was_committed(
