@@ -41,6 +41,7 @@ _SECONDS, _ROUND_S = 600.0, 60.0
     type=click.IntRange(min=0),
     help="Spread the tables over so many groups of three nodes.",
 )
+@click.option("--foreign-keys", is_flag=True, help="Give the tables of bank and lists foreign keys.")
 @click.option("--calm", is_flag=True, help="No faults at all.")
 @click.option("--alone", "is_alone", is_flag=True, help="One `duckraft serve` instead of a cluster.")
 @click.option(
@@ -53,6 +54,7 @@ def main(
     nodes: int,
     faults: tuple[str, ...],
     count: int,
+    foreign_keys: bool,
     calm: bool,
     is_alone: bool,
     seed: int,
@@ -69,7 +71,9 @@ def main(
     program, relayed, small_disks = alone if is_alone else node, Fault.CUT in chosen, Fault.FILL in chosen
     with Cluster(folder, nodes, program, relayed=relayed, small_disks=small_disks) as cluster:
         groups = Groups(cluster, count)
-        stage = Stage(cluster, groups, seconds or (rounds * _ROUND_S if rounds else _SECONDS), seed)
+        stage = Stage(
+            cluster, groups, seconds or (rounds * _ROUND_S if rounds else _SECONDS), seed, foreign_keys
+        )
         trouble = Trouble(cluster, groups, chosen, seed, rounds, click.echo)
         wrong = run(stage, workloads, trouble, click.echo) + cluster.bugs()
     if rounds and trouble.count < rounds and seconds is None:

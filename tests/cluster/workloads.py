@@ -6,37 +6,47 @@ if there are any.
 
 from __future__ import annotations
 
+import random
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from typing import TypeAlias
 
 from duckraft.engine.types import Row
-from tests.isolation import bank, runner
+from tests.isolation import bank, keys, runner
 from tests.isolation.checker import check
+from tests.isolation.clients import Execute, transaction
 from tests.isolation.history import Level
 
 from . import hermitage, inserts
-from .clients import Remote
+from .clients import LOST, Remote
 from .groups import Groups
 from .inserts import Inserts
 from .processes import PATIENCE_S, Cluster
 from .trouble import Tell, Trouble
 
 _ACCOUNTS = 32
+_KEY_SESSIONS = 4
 _TRANSACTIONS_PER_S = 400
 """More than a cluster makes of such that wait for each other: the time ends them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """Where workloads run. seconds: for how long at most. seed: of their choices."""
+    """Where workloads run. seconds: for how long at most. seed: of their choices.
+
+    has_foreign_keys: whether the tables of the bank and the lists get some.
+    """
 
     cluster: Cluster
     groups: Groups
     seconds: float
     seed: int
+    has_foreign_keys: bool = False
 
     @property
     def urls(self) -> dict[str, str]:
@@ -94,6 +104,9 @@ def audits(cluster: Cluster, stopped: Inserts) -> dict[str, inserts.Audit]:
 def _bank(stage: Stage) -> Work:
     """Transfers of money: no sum is ever wrong, and the books are right at every node in the end."""
     bank.make_accounts(stage.make, _ACCOUNTS)
+    if stage.has_foreign_keys:
+        for column in ("source", "target"):
+            stage.make(f"ALTER TABLE ledger ADD FOREIGN KEY ({column}) REFERENCES account")
     books, lock = bank.Books(), threading.Lock()
 
     def report(line: str) -> None:
@@ -120,6 +133,11 @@ def _lists(stage: Stage) -> Work:
     count = int(stage.seconds * _TRANSACTIONS_PER_S)
     settings = runner.Settings(Level.SERIALIZABLE, transactions=count, sessions=6, seed=stage.seed)
     runner.make_lists(stage.make, settings)
+    if stage.has_foreign_keys:
+        ((last,),) = stage.make("SELECT max(k) FROM lists")
+        stage.make("CREATE TABLE list_keys (id BIGINT PRIMARY KEY, k BIGINT UNIQUE)")
+        stage.make(f"INSERT INTO list_keys SELECT -range, range FROM range({last} + 3)")
+        stage.make("ALTER TABLE lists ADD FOREIGN KEY (k) REFERENCES list_keys (k)")
 
     def work(over: threading.Event) -> Audit:
         store = Remote(list(stage.urls.values()), PATIENCE_S)
@@ -135,6 +153,46 @@ def _lists(stage: Stage) -> Work:
         return f"{report}, retried {found.retried}", [
             str(one) for one in (*report.anomalies, *single.anomalies)
         ]
+
+    return work
+
+
+def _keys(stage: Stage) -> Work:
+    """Writes that race for unique values and parent rows: no query ever sees a duplicate or an orphan."""
+    for table, clause in keys.TABLES.items():
+        stage.make(f"CREATE TABLE {table} {clause if clause == 'REFERENCE' else ''}")
+    for sql in keys.ROWS:
+        stage.make(sql)
+    wrong: list[str] = []
+
+    def write(execute: Execute, changes: list[str]) -> None:
+        for sql in changes:
+            execute(sql)
+
+    def look(execute: Execute) -> None:
+        wrong.extend(map(str, execute(keys.BROKEN)))
+
+    def race(store: Remote, over: threading.Event, number: int) -> Counter[str]:
+        execute, chance, outcomes = store.connect(), random.Random(f"{stage.seed} {number}"), Counter[str]()
+        while not (over.is_set() or wrong):
+            changes = [keys.random_change(chance) for _ in range(chance.randint(1, 3))]
+            begin = store.begin(chance.choice(list(Level))) if changes[1:] else None
+            error = transaction(execute, begin, partial(write, execute, changes))
+            outcomes["committed" if error is None else error.sqlstate] += 1
+            error = error or transaction(execute, None, partial(look, execute))
+            if error is not None and error.sqlstate not in keys.EXPECTED | LOST:
+                wrong.append(f"{error.sqlstate} {error.message} in {begin}: {changes}")
+        return outcomes
+
+    def work(over: threading.Event) -> Audit:
+        store = Remote(list(stage.urls.values()), PATIENCE_S)
+        with closing(store), ThreadPoolExecutor(_KEY_SESSIONS) as pool:
+            return partial(audit, sum(pool.map(partial(race, store, over), range(_KEY_SESSIONS)), Counter()))
+
+    def audit(outcomes: Counter[str]) -> tuple[str, list[str]]:
+        for node in stage.cluster.nodes.values():
+            look(node.ask)
+        return str(dict(outcomes.most_common())), wrong
 
     return work
 
@@ -155,6 +213,7 @@ WORKLOADS: Mapping[str, Callable[[Stage], Work]] = {
     "inserts": _inserts,
     "bank": _bank,
     "lists": _lists,
+    "keys": _keys,
     "hermitage": _hermitage,
 }
 """Each makes its tables."""

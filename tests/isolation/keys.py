@@ -40,7 +40,7 @@ BROKEN = """
 """
 """The duplicates and the orphans."""
 
-_EXPECTED = frozenset({"23503", "23505", "40001", "40P01"})
+EXPECTED = frozenset({"23503", "23505", "40001", "40P01"})
 _IDS = 20
 
 
@@ -65,7 +65,7 @@ def run(
         chance, outcomes = random.Random(f"{seed} {number}"), Counter[str]()
         with closing(connect()) as own:
             while not wrong and (time.monotonic() < ends_at or not outcomes["committed"]):
-                changes = [_change(chance) for _ in range(chance.randint(1, most))]
+                changes = [random_change(chance) for _ in range(chance.randint(1, most))]
                 outcomes[_outcome(own, level, changes, wrong, begins=most > 1 and chance.random() < 0.7)] += 1
                 wrong.extend(f"{row} behind {changes}" for row in own.execute(BROKEN).fetchall())
         return outcomes
@@ -79,7 +79,7 @@ def _outcome(session: Speaker, level: Level, changes: list[str], wrong: list[str
         for sql in [f"BEGIN ISOLATION LEVEL {level.sql}", *changes, "COMMIT"] if begins else changes[:1]:
             session.execute(sql)
     except Error as error:
-        if error.sqlstate not in _EXPECTED:
+        if error.sqlstate not in EXPECTED:
             wrong.append(f"{error.sqlstate} {error.message} in {changes}")
         if begins and sql != "COMMIT":
             session.execute("ROLLBACK")
@@ -87,7 +87,8 @@ def _outcome(session: Speaker, level: Level, changes: list[str], wrong: list[str
     return "committed"
 
 
-def _change(chance: random.Random) -> str:
+def random_change(chance: random.Random) -> str:
+    """A write that is likely to conflict with a constraint, or with another such write."""
     one, other = chance.randrange(_IDS), chance.randrange(_IDS // 2)
     email, club = f"'e{other}'", f"'c{other % 3}'"
     return chance.choice(
