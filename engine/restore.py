@@ -24,7 +24,7 @@ from .coordination.outline import HOME_NAME, Outline, group_in
 from .database import Database
 from .errors import DataError
 from .gateway.instance import open_instance
-from .groups.commits import PREFIX, decider_of
+from .groups.names import PREFIX, decider_of
 from .groups.steps import HOME
 from .lazy import dataclass
 from .running.opening import open_gateway
@@ -149,6 +149,8 @@ def _settle(path: Path, outline: Outline, threads: int | None, memory_limit: str
     for group in filter(prepared.get, places):
         with opened(places[group]) as session:
             for name in prepared[group]:
+                if name in prepared.get(decider_of(name).lower(), ()):
+                    continue  # A user has prepared it, and has yet to decide.
                 verb = "COMMIT" if (decider_of(name).lower(), name) in decided else "ROLLBACK"
                 session.execute(f"{verb} PREPARED {quote_string(name)}").close()
 

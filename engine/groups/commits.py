@@ -11,18 +11,10 @@ Promises: all groups commit, or none does. Who asks for a transaction that is no
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 from ..errors import Error, SerializationError
+from .names import decider_of, name_for, others_of
 from .steps import HOME, Commit, End, Note, Prepare, Refuse, RollBack, Steps, Vote
-
-PREFIX = "duckraft."
-"""With which the names begin by which such transactions are prepared."""
-
-
-def decider_of(name: str) -> str:
-    """The group that decides those of this name."""
-    return name.split(".", 2)[2]
 
 
 def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ()) -> Steps[Sequence[str]]:
@@ -44,10 +36,34 @@ def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ())
     return ()
 
 
-def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
+def prepare(transaction: str, groups: Sequence[str], user_name: str) -> Steps[None]:
+    """PREPARE TRANSACTION: as `commit`, but the deciding group is prepared too, last. Raises errors.Error.
+
+    Its part keeps the row of the decision locked, so that nobody can refuse the transaction any more.
+    """
+    name, decider, others = yield from _first_phase(transaction, groups, user_name)
+    try:
+        yield Prepare(decider, name)
+    except Error as error:
+        if error.is_undone:
+            yield from _undo(name, decider, others)
+        raise
+
+
+def end_prepared(name: str, *, commits: bool) -> Steps[tuple[bool, Sequence[str]]]:
+    """End what `prepare` has left: whether it is committed, and the groups not reached. Raises errors.Error."""
+    if not (yield End(decider_of(name), name, commits)):
+        commits = yield Refuse(decider_of(name), name)
+    return commits, (yield from _finish(name, others_of(name), commits=commits))
+
+
+def _first_phase(
+    transaction: str, groups: Sequence[str], user_name: str | None = None
+) -> Steps[tuple[str, str, Sequence[str]]]:
+    """Prepare all groups but the deciding one. Gives the name, that group and the others."""
     decider = min(group for group in groups if group != HOME)
     others = [group for group in sorted(groups) if group != decider]
-    name = f"{PREFIX}{transaction}.{decider}"
+    name = name_for(transaction, decider, others, user_name)
     try:
         yield Note(decider, name)
         for group in others:
@@ -55,6 +71,11 @@ def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[st
     except Error:
         yield from _undo(name, decider, others)
         raise
+    return name, decider, others
+
+
+def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
+    name, decider, others = yield from _first_phase(transaction, groups)
     try:
         yield Commit(decider)
     except Error as error:
@@ -88,18 +109,16 @@ def _not_committed(error: Error) -> SerializationError:
 def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:
     for group in (decider, *others):
         yield RollBack(group)
-    for group in others:
-        with suppress(Error):  # Else it is settled later.
-            yield End(group, name, commits=False)
+    yield from _finish(name, others, commits=False)  # What is left is settled later.
 
 
-def _finish(name: str, others: Sequence[str]) -> Steps[Sequence[str]]:
+def _finish(name: str, others: Sequence[str], *, commits: bool = True) -> Steps[Sequence[str]]:
     left: list[str] = []
     for group in sorted(
         others, key=lambda one: one == HOME
     ):  # Readers wait there for definitions: it is the last.
         try:
-            yield End(group, name, commits=True)
+            yield End(group, name, commits)
         except Error:
             left.append(group)
     return left

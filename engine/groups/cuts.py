@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from ..errors import Error, LockTimeoutError
-from .commits import PREFIX, decider_of
+from .names import PREFIX, decider_of
 from .steps import End, Hold, IsDecided, LetGo, RollBack, Steps
 
 _TRIES = 5

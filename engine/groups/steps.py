@@ -60,7 +60,7 @@ class RollBack:
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """Commit what is prepared by this name, or roll it back. It is fine if somebody has done so."""
+    """Commit what is prepared by this name, or roll it back. Whether it was prepared."""
 
     group: str
     name: str

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 
 from ..gateway.gateway import Gateway
 from ..gateway.sessions import Member, session_state
+from ..groups.names import public_name
 from ..transactions.prepared import stored
 from ..types import Row
 from .contents import DATABASE, Contents
@@ -84,7 +85,12 @@ def _prepared_rows(gateway: Gateway) -> Iterator[Row]:
     """Those that the shards have: so a replica, which does not keep their locks, knows them, too."""
     if gateway.catalog.prepares:
         for one in stored(gateway.instance):
-            yield int(one.transaction[:16], 16), one.name, _time(one.at), one.owner.user or SYSTEM_ROLE
+            yield (
+                int(one.transaction[:16], 16),
+                public_name(one.name),
+                _time(one.at),
+                one.owner.user or SYSTEM_ROLE,
+            )
 
 
 def _time(seconds: float) -> datetime | None:

@@ -263,15 +263,12 @@ def _run_anywhere(context: Context, statement: Statement, parameters: Parameters
 def _settle_moment(context: Context, statement: Statement) -> None:
     """Have a REPEATABLE READ transaction see the groups as of its first statement, whichever tables that names."""
     transaction, gateway = context.connections.transactions.explicit, context.gateway
-    if (
-        transaction is None
-        or transaction.isolation is not Isolation.REPEATABLE_READ
-        or not transaction.is_open
-    ):
+    if transaction is None or not transaction.is_open:
         return
-    if _sees_nothing(statement):
+    is_held = context.group_sessions is not None and context.group_sessions.holds_snapshot
+    if not (is_held or transaction.isolation is Isolation.REPEATABLE_READ) or _sees_nothing(statement):
         return
-    if gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
+    if is_held or (gateway.catalog.grouped and gateway.groups is not None and not context.client.node):
         from .distributed.transactions.ending import before_statement
 
         before_statement(context, transaction, statement)

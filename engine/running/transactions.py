@@ -15,6 +15,7 @@ from ..catalog.standby import takes_no_changes
 from ..errors import Notice, NotSupportedError, ProgrammingError
 from ..gateway.access_control import EMBEDDED
 from ..gateway.gateway import Gateway
+from ..groups.names import PREFIX
 from ..results.result import Result
 from ..sql.isolation import Isolation
 from ..sql.statement import Statement
@@ -170,15 +171,20 @@ def _end_prepared(context: Context, name: str, *, commits: bool) -> Result:
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first.",
         )
-
-    def may_end(owner: Owner) -> bool:
-        client = context.client
-        return owner == Owner(client.user, client.identity) or (
-            client.protocol == EMBEDDED or context.gateway.access.may_everything(client)
-        )
-
-    transactions.preparing.end(name, may_end, commits=commits)
+    # Its owner must not end one part of a distributed transaction alone.
+    is_part = name.startswith(PREFIX) and context.gateway.groups is not None
+    transactions.preparing.end(
+        name, lambda owner: may_end(context, None if is_part else owner), commits=commits
+    )
     return Result((), verb)
+
+
+def may_end(context: Context, owner: Owner | None) -> bool:
+    """Whether the session may end a prepared transaction of this owner; for None, of any."""
+    client = context.client
+    return owner == Owner(client.user, client.identity) or (
+        client.protocol == EMBEDDED or context.gateway.access.may_everything(client)
+    )
 
 
 def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) -> Result:
@@ -204,11 +210,10 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
 
 
 def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
-    """Going back takes new snapshots at REPEATABLE READ: groups have none such, and temporary rows go with the old."""
-    has_more = context.temporaries or context.gateway.catalog.grouped
-    if transaction.isolation is Isolation.REPEATABLE_READ and has_more:
+    """Going back takes new snapshots at REPEATABLE READ, and temporary rows go with the old."""
+    if transaction.isolation is Isolation.REPEATABLE_READ and context.temporaries:
         raise NotSupportedError(
-            "savepoints are not supported at REPEATABLE READ when temporary or distributed tables exist",
+            "savepoints are not supported at REPEATABLE READ when temporary tables exist",
             hint="Use READ COMMITTED or SERIALIZABLE.",
         )
 

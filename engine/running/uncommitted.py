@@ -29,6 +29,7 @@ from ..gateway.connections.reach import reached, sayer
 from ..gateway.home import HOME
 from ..gateway.mentions import Mention, mentions
 from ..lazy import regex
+from ..participants.markers import is_coordinator
 from ..results.result import Result
 from ..sql.classify import StatementKind
 from ..sql.statement import Statement
@@ -113,9 +114,11 @@ def check_seen(context: Context, transaction: Transaction, statement: Statement)
         if _only_reads(statement)
         else _with_causes(context.gateway.catalog, transaction.unseen)
     )
+    if is_coordinator(context.gateway, context.client):
+        unseen = unseen - {("main", "group_decisions")}  # A distributed commit only adds its own row.
     if names := _used(context, statement, (name for _, name in unseen)):
         raise SerializationError(
-            f'could not serialize access due to concurrent DDL on "{names[0]}" or a related object',
+            f'could not serialize access due to a concurrent change to "{names[0]}" or a related object',
             hint="Retry the transaction.",
         )
 

@@ -33,6 +33,7 @@ from typing import TYPE_CHECKING
 
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
+from ..groups.names import public_name
 from ..lazy import dataclass
 from ..sql.isolation import Isolation
 from ..sql.target import beginning_of, name_of_target
@@ -144,16 +145,17 @@ class PreparedTransactions:
 
     def reserve(self, name: str, transaction: Transaction) -> Prepared:
         """Keep a name for a transaction that is being prepared. Raises ProgrammingError for one that is in use."""
-        if len(name.encode()) > NAME_BYTES_MAX:
+        public = public_name(name)
+        if len(public.encode()) > NAME_BYTES_MAX:
             raise ProgrammingError(
-                f'transaction identifier "{name}" is too long',
+                f'transaction identifier "{public}" is too long',
                 sqlstate="22023",
                 hint=f"The maximum length is {NAME_BYTES_MAX} bytes.",
             )
         with self._guard:
-            if name in self._known:
+            if public in map(public_name, self._known):
                 raise ProgrammingError(
-                    f'transaction identifier "{name}" is already in use',
+                    f'transaction identifier "{public}" is already in use',
                     sqlstate="42710",
                     hint="Use SHOW TRANSACTIONS to list prepared transactions.",
                 )
@@ -232,18 +234,25 @@ class PreparedTransactions:
                     hint="Another session is committing it or rolling it back.",
                     retryable=True,
                 )
-            if not may_end(found.head.owner):
-                raise ProgrammingError(
-                    "permission denied to finish prepared transaction",
-                    sqlstate="42501",
-                    hint="Must be superuser or the user that prepared the transaction.",
-                )
+            self.check_owner(name, may_end)
             found.is_ending = True
             head = found.head
         try:
             yield found, head
         finally:
             found.is_ending = False
+
+    def check_owner(self, name: str, may_end: Callable[[Owner], bool]) -> None:
+        """Raise errors.Error unless a transaction that was just found may be ended."""
+        found = self._known.get(name)
+        if found is None or found.head is None:
+            raise _is_changing(public_name(name))
+        if not may_end(found.head.owner):
+            raise ProgrammingError(
+                "permission denied to finish prepared transaction",
+                sqlstate="42501",
+                hint="Must be superuser or the user that prepared the transaction.",
+            )
 
     def check(self, prepared: Prepared) -> None:
         """Raise OperationalError if another node has its locks by now, or this one anew."""
@@ -316,7 +325,7 @@ def _session(name: str) -> str:
 def _settle(prepared: Prepared, head: Head) -> None:
     prepared.head = head
     transaction = prepared.transaction
-    transaction.statement = f"PREPARE TRANSACTION {quote_string(head.name)}"
+    transaction.statement = f"PREPARE TRANSACTION {quote_string(public_name(head.name))}"
     transaction.prepared_shards = head.shards
     transaction.state = State.PREPARED
 

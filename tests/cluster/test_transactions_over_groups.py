@@ -86,6 +86,41 @@ def test_savepoints_and_snapshots_hold_at_the_primary(cluster: Cluster) -> None:
     assert node.ask(BOTH) == [(-1, 1)]
 
 
+def test_a_prepared_transaction_survives_a_failover_and_ends_on_any_node(cluster: Cluster) -> None:
+    for count, first in enumerate(
+        ["SELECT 1", "UPDATE till SET cash = cash WHERE id IN (SELECT id FROM accounts)"]
+    ):
+        primary, node = roles(cluster)
+        with begun(node) as session:
+            for sql in (first, GET, PAY, "PREPARE TRANSACTION 'pay.1'"):
+                session.execute(sql)
+        primary.ask(f"FAILOVER TO {node.name}")
+        assert primary.ask(BOTH) == [(-count, count)]
+        url = f"postgresql://duckraft@{primary.place.postgres}/duckraft"
+        with psycopg.connect(url, autocommit=True) as connection:
+            assert connection.execute("SELECT gid FROM pg_prepared_xacts").fetchall() == [("pay.1",)]
+            connection.execute("COMMIT PREPARED 'pay.1'")
+        assert node.ask(BOTH) == [(-count - 1, count + 1)]
+
+
+def test_a_replica_keeps_to_its_snapshot(cluster: Cluster) -> None:
+    primary, node = roles(cluster)
+    with begun(node) as held, begun(node, "REPEATABLE READ") as repeatable:
+        held.execute("HOLD SNAPSHOT")
+        repeatable.execute("SAVEPOINT s")
+        with pytest.raises(Error, match="no way"):
+            repeatable.execute("SELECT error('no way') FROM till").fetchall()
+        primary.ask(PAY)
+        primary.ask(GET)
+        assert node.ask(BOTH) == [(-1, 1)]
+        assert held.execute(BOTH).fetchall() == [(0, 0)]
+        repeatable.execute("ROLLBACK TO s")
+        with pytest.raises(Error, match="could not serialize"):
+            repeatable.execute(BOTH).fetchall()
+        held.execute(PAY)
+        assert held.execute(BOTH).fetchall() == [(-2, 1)]
+
+
 def test_a_deadlock_through_the_primary_is_ended(cluster: Cluster) -> None:
     primary, node = roles(cluster)
     with begun(primary) as older, begun(node) as younger, ThreadPoolExecutor() as pool:

@@ -9,6 +9,7 @@ What must hold (anything else raises Violation):
 - a reader sees each transaction in all groups that it reads or in none;
 - he sees all that was acknowledged before he began, and of what he sees, all that was acknowledged before that began;
 - transactions that lock what they read could have run one after the other, also those that change nothing;
+- a transaction that a user has prepared ends as that user decides;
 - no transaction overwrites what it has not seen, and in the end each is in all of its groups or in none.
 
 Leaves to others: what a group does inside (`two_phase.py`, `raft.py`, `memtable.py`).
@@ -27,8 +28,9 @@ from itertools import pairwise
 from typing import Any
 
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
-from duckraft.engine.groups.commits import commit, settle
+from duckraft.engine.groups.commits import commit, end_prepared, prepare, settle
 from duckraft.engine.groups.cuts import cut
+from duckraft.engine.groups.names import others_of, public_name
 from duckraft.engine.groups.steps import (
     HOME,
     Commit,
@@ -95,6 +97,12 @@ class Bug(Enum):
     """A replica shows what it has, which may lack the last commit."""
     REPLICA_LATE = auto()
     """A replica looks when it is known already that nothing prepared is decided."""
+    PREPARED_DECISION_UNLOCKED = auto()
+    """A transaction that a user has prepared can still be refused."""
+    DECIDER_ENDED_LAST = auto()
+    """COMMIT PREPARED commits the other groups before the deciding one."""
+    OUTCOME_ASSUMED = auto()
+    """COMMIT PREPARED goes on although the deciding group had nothing prepared."""
 
 
 class GoneError(Exception):
@@ -110,6 +118,10 @@ class Change:
     began_s: float
     acknowledged_s: float = math.inf
     read: list[tuple[str, int, int]] = field(default_factory=list)
+    is_prepared: bool = False
+    """Whether its PREPARE TRANSACTION was acknowledged."""
+    is_wanted: bool = True
+    """Whether its user then commits it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,6 +230,9 @@ class Simulation:
             raise Violation("a transaction stays prepared for ever")
         self._check(ENDS_S, {name: group.shown for name, group in self._groups.items()})
         self._check_order()
+        for change in self._changes:
+            if change.is_prepared and (change in self._groups[HOME].shown) != change.is_wanted:
+                raise Violation("a prepared transaction has not ended as its user decided")
 
     # Askers
 
@@ -244,6 +259,12 @@ class Simulation:
             else:
                 change.read.append((group, key, (yield Share(group, key))))
         voters = [group for group, _, _ in change.read]
+        if HOME in change.groups and groups[1:] and not voters and self._events.chance(0.3):
+            change.is_wanted = self._events.chance(0.7)
+            yield from prepare(change.id, groups, change.id)
+            change.is_prepared = True
+            self.counts["prepared by a user"] += 1
+            return
         if self._bug is Bug.READERS_NOT_ASKED:
             while voters:
                 yield RollBack(voters.pop())
@@ -254,6 +275,15 @@ class Simulation:
         change.acknowledged_s = self._events.now_s
         self._note(f"change of {change.began_s:.3f} in {change.groups} is acknowledged")
         self.counts["committed"] += 1
+
+    def _end_prepared(self, name: str) -> Steps[None]:
+        """A user ends what the metadata group lists, perhaps twice at once, or while it is still being prepared."""
+        change = self._changes[int(public_name(name))]
+        for group in others_of(name) if self._bug is Bug.DECIDER_ENDED_LAST and change.is_prepared else ():
+            yield End(group, name, change.is_wanted)
+        is_committed, _ = yield from end_prepared(name, commits=change.is_wanted)
+        if is_committed:
+            change.acknowledged_s = min(change.acknowledged_s, self._events.now_s)
 
     def _read(self, groups: Sequence[str]) -> Steps[None]:
         began_s = self._events.now_s
@@ -272,6 +302,8 @@ class Simulation:
         """What seems to have been prepared long ago is settled."""
         for place, group in self._groups.items():
             for name in group.prepared:
+                if place == HOME and others_of(name) and self._events.chance(0.6):
+                    self._start(self._end_prepared(name), lambda: None)
                 if self._clock_s(group) - group.prepared_s[name] > 1.0:
                     self.counts["settled"] += 1
                     self._start(settle(place, name), lambda: None)
@@ -416,6 +448,7 @@ class Simulation:
                 one = group.prepared.pop(name, None)
                 if one is not None and commits:
                     group.apply(one, now_s)
+                return one is not None or self._bug is Bug.OUTCOME_ASSUMED
             case IsDecided(_, name):
                 return group.decisions.get(name, (False, 0.0))[0]
             case Refuse(_, name):
@@ -459,7 +492,9 @@ class Simulation:
         return group.open[asker]
 
     def _is_noted(self, group: Group, name: str, asker: int) -> bool:
-        """Whether another open transaction has written this name."""
+        """Whether another transaction, open or prepared, has written this name."""
+        if name in group.prepared and self._bug is not Bug.PREPARED_DECISION_UNLOCKED:
+            return True
         return any(one.note == name for who, one in group.open.items() if who != asker)
 
     # What must hold
@@ -540,6 +575,6 @@ def _decided_first(steps: Steps[Sequence[str]]) -> Generator[Any, Any, None]:
         prepares.append(wanted)
         wanted = steps.send(None)
     yield wanted
-    for prepare in prepares:
-        yield prepare
-        yield End(prepare.group, prepare.name, commits=True)
+    for one in prepares:
+        yield one
+        yield End(one.group, one.name, commits=True)

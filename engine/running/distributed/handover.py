@@ -38,9 +38,12 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
     sessions = sessions_of(context)
     deferred = transactions.drop_deferred()
     state = sorted(sessions.changed), sorted(sessions.still), sorted(transaction.left_out or ()), deferred
+    is_held, sessions.snapshot_of = sessions.holds_snapshot, None
     try:
         with sessions.releasing() as secrets:
-            at_primary.execute(context, cluster, HANDOVER, [encoded(list(secrets.items()), *state)]).close()
+            at_primary.execute(
+                context, cluster, HANDOVER, [encoded(list(secrets.items()), *state, is_held)]
+            ).close()
     except Error as error:  # No savepoint leads back from here.
         raise SerializationError(
             "transaction aborted: it could not be handed over to the primary",
@@ -52,13 +55,14 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
 
 def take_over(context: Context, request: bytes) -> Result:
     """The primary's part. Raises errors.Error."""
-    secrets, changed, still, left_out, deferred = decoded(request)
+    secrets, changed, still, left_out, deferred, is_held = decoded(request)
     transactions, sessions = context.connections.transactions, sessions_of(context)
     sessions.adopted = transaction = transactions.open()
     for group, secret in secrets:
         sessions.adopt(group, secret)
     sessions.changed.update(changed)
     sessions.still.update(still)
+    sessions.snapshot_of = transaction if is_held else None
     if left_out:
         transaction.left_out = frozenset(left_out)
     attach(context)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import Any, TypeVar
 
 from ....errors import Error, IntegrityError, OperationalError
@@ -74,7 +74,7 @@ def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
         case RollBack(group):
             sessions.roll_back([group])
         case End(group, name, commits):
-            _end(sessions, group, name, commits=commits)
+            return _end(sessions, group, name, commits=commits)
         case IsDecided(group, name):
             with _beside(sessions, group) as free:
                 return _is_decided(free, group, name) is True
@@ -91,7 +91,7 @@ def _decision(name: str, *, is_committed: bool) -> str:
     return f"INSERT INTO group_decisions (id, is_committed) VALUES ({quote_string(name)}, {is_committed})"
 
 
-def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> None:
+def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> bool:
     verb, ends_s = "COMMIT" if commits else "ROLLBACK", time.monotonic() + _BUSY_S
     with _beside(sessions, group) as free:
         while True:
@@ -99,13 +99,13 @@ def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> No
                 free.execute(group, f"{verb} PREPARED {quote_string(name)}").close()
             except Error as error:
                 if error.sqlstate == "42704":  # Somebody else has ended it.
-                    return
+                    return False
                 if error.sqlstate != "55006" or time.monotonic() > ends_s:
                     raise
                 interruption.check()
                 time.sleep(_AGAIN_S)  # Somebody else is about to.
             else:
-                return
+                return True
 
 
 def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
@@ -117,7 +117,7 @@ def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
 
 
 def _refuse(sessions: GroupSessions, group: str, name: str) -> bool:
-    with _beside(sessions, group) as free:
+    with with_lock_timeout(sessions) as free:
         try:
             free.execute(group, _decision(name, is_committed=False)).close()
         except IntegrityError:
@@ -130,6 +130,14 @@ def _refuse(sessions: GroupSessions, group: str, name: str) -> bool:
                 ) from None
             return is_decided
     return False
+
+
+@contextmanager
+def with_lock_timeout(sessions: GroupSessions) -> Iterator[GroupSessions]:
+    """Sessions for writing decisions, which a transaction that a user has prepared may block indefinitely."""
+    with closing(sessions.lend()) as lent:
+        lent.own_settings["lock_timeout"] = ("SET lock_timeout = '10s'", None)
+        yield lent
 
 
 @contextmanager

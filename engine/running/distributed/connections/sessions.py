@@ -90,6 +90,14 @@ class GroupSessions:
         """The groups in which a transaction is open."""
         return frozenset(self._begun)
 
+    @property
+    def holds_snapshot(self) -> bool:
+        """Whether the user's HOLD SNAPSHOT is in effect, at READ COMMITTED."""
+        return (
+            self.snapshot_of is not None
+            and self.snapshot_of is self._context.connections.transactions.explicit
+        )
+
     def open(self, group: str) -> PrimarySession:
         """The session on a group's database, with the settings of this one. Raises errors.Error."""
         ends_s = time.monotonic() + _TIMEOUT_S

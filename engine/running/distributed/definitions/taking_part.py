@@ -11,8 +11,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from ....errors import NotSupportedError
-from ....sql.isolation import Isolation
 from ....sql.statement import Statement
 from ...context import Context
 from ...defining.definitions import changing_definitions
@@ -43,12 +41,6 @@ def take_part(context: Context, groups: Iterable[str]) -> None:
     if transaction is None:
         return
     transaction.check_may_write("DDL")
-    if transaction.isolation is Isolation.REPEATABLE_READ:
-        raise NotSupportedError(
-            "DDL on distributed tables is not supported in a REPEATABLE READ transaction",
-            sqlstate="25001",
-            hint="Use READ COMMITTED or SERIALIZABLE.",
-        )
     for group in sorted(set(groups)):
         if not any(group in one.groups for one in context.gateway.catalog.grouped.values()):
             sessions.execute(group, DECISIONS).close()  # Others ask it, also when this one is undone.

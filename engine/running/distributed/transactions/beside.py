@@ -67,7 +67,7 @@ def read_beside(
     """
     transactions, tables = context.connections.transactions, tables_at_home(context, sql)
     transaction = transactions.explicit
-    sees_anew = transaction is None or transaction.isolation.sees_anew
+    sees_anew = transaction is None or (transaction.isolation.sees_anew and not sessions.holds_snapshot)
     if transaction is not None and tables:
         _enter(context, transaction, tables)
         if is_bound_at_primary(context) or transactions.writers():

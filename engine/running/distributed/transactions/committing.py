@@ -10,12 +10,14 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ....errors import Notice, OperationalError
-from ....groups.commits import PREFIX, commit, settle
+from ....errors import Notice, OperationalError, ProgrammingError
+from ....groups.commits import commit, end_prepared, prepare, settle
+from ....groups.names import PREFIX, decider_of, others_of, public_name
 from ....groups.steps import HOME, Ask, Commit, Prepare
 from ....sql.isolation import Isolation
 from ....types import quote_string
-from ..connections.asking import ask, carry_out
+from ...dml.pinned import MOST_KEYS
+from ..connections.asking import ask, carry_out, with_lock_timeout
 from ..connections.home import is_primary, takes_part, transact_at_home
 
 if TYPE_CHECKING:
@@ -29,13 +31,43 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
 
     Raises errors.Error; it is over in the groups in any case.
     """
+    _before_end(context, sessions, transaction)
+    changed = sessions.changed | ({HOME} if takes_part(context) else set())
+    steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
+    _warn_of(context, carry_out(steps, partial(_ask, context, sessions)))
+
+
+def prepare_groups(context: Context, sessions: GroupSessions, transaction: Transaction, name: str) -> None:
+    """As `commit_groups`, for PREPARE TRANSACTION. The metadata group always takes part: it keeps name and owner."""
+    _before_end(context, sessions, transaction)
+    if sessions.begun:
+        carry_out(prepare(transaction.id, [HOME, *sessions.begun], name), partial(_ask, context, sessions))
+    else:
+        _ask(context, sessions, Prepare(HOME, name))
+
+
+def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *, commits: bool) -> None:
+    """COMMIT PREPARED or ROLLBACK PREPARED, by the internal name. Raises errors.Error."""
+    is_committed, left = carry_out(end_prepared(name, commits=commits), partial(ask, sessions))
+    if is_committed != commits:
+        raise ProgrammingError(
+            f'prepared transaction with identifier "{public_name(name)}" does not exist',
+            sqlstate="42704",
+            hint=f"It has already been {'committed' if is_committed else 'rolled back'}.",
+        )
+    if commits:
+        _warn_of(context, left)
+
+
+def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
     if sessions.changed and is_primary(context):
         context.gateway.sequences.settle()  # Before the values are out.
     if transaction.isolation is not Isolation.SERIALIZABLE:
         sessions.roll_back(sessions.begun - sessions.changed)  # Nothing depends on what it has there.
-    changed = sessions.changed | ({HOME} if takes_part(context) else set())
-    steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
-    if left := carry_out(steps, partial(_ask, context, sessions)):
+
+
+def _warn_of(context: Context, left: Sequence[str]) -> None:
+    if left:
         names = ", ".join(group or "the metadata group" for group in left)
         context.notices.append(
             Notice(
@@ -66,10 +98,13 @@ def settle_group(sessions: GroupSessions, group: str, older_than_s: float = 10.0
     older_than_s: since it was prepared. Whoever still coordinates such a one is told by an error, and nothing of it is
     committed.
     """
-    left = _prepared(sessions, group, older_than_s)
-    for name in left:
-        carry_out(settle(group, name), partial(ask, sessions))
-    return len(left)
+    count = 0
+    for name in _prepared(sessions, group, older_than_s):
+        awaits_user = bool(others_of(name)) and name in _prepared(sessions, decider_of(name))
+        if not awaits_user:
+            carry_out(settle(group, name), partial(ask, sessions))
+            count += 1
+    return count
 
 
 def forget_decisions(
@@ -88,11 +123,13 @@ def forget_decisions(
     prepared = {
         name for group in (HOME, *groups) for name in _prepared(sessions, group)
     }  # Behind the decisions.
-    for group, names in old.items():
-        if over := names - prepared:
-            listed = ", ".join(map(quote_string, sorted(over)))
-            sessions.execute(group, f"DELETE FROM group_decisions WHERE id IN ({listed})").close()
-            left[group] -= over
+    with with_lock_timeout(sessions) as free:
+        for group, names in old.items():
+            over = sorted(names - prepared)
+            for start in range(0, len(over), MOST_KEYS):  # More would lock the table.
+                listed = ", ".join(map(quote_string, over[start : start + MOST_KEYS]))
+                free.execute(group, f"DELETE FROM group_decisions WHERE id IN ({listed})").close()
+            left[group].difference_update(over)
     return left
 
 

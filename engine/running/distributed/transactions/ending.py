@@ -6,16 +6,20 @@ Leaves to others: the commit (`committing.py`), what these statements do at home
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
-from ....errors import Error, NotSupportedError, ProgrammingError
-from ....groups.commits import PREFIX
+from ....errors import Error, ProgrammingError
+from ....groups.names import PREFIX, others_of, public_name
 from ....groups.steps import HOME
 from ....results.result import Result
 from ....sql.isolation import Isolation
+from ....sql.statement import Statement
 from ....sql.transaction import (
     Commit,
+    EndPrepared,
     HoldSnapshot,
     Prepare,
     Release,
@@ -26,15 +30,16 @@ from ....sql.transaction import (
 )
 from ....storage import interruption
 from ....transactions.transaction import State
-from ...transactions import snapshot_under_locks
+from ...forwarding.destination import DEFINITIONS
+from ...transactions import may_end, snapshot_under_locks
 from ..connections.home import transact_at_home
 from ..connections.sessions import sessions_of
+from ..footprint import footprint_of
 from .beside import tables_at_home
-from .committing import commit_groups
-from .moments import left_out, settle_moment
+from .committing import commit_groups, end_prepared_groups, prepare_groups
+from .moments import hold_snapshot, left_out, settle_moment
 
 if TYPE_CHECKING:
-    from ....sql.statement import Statement
     from ....transactions.transaction import Transaction
     from ...context import Context
     from ..connections.sessions import GroupSessions
@@ -47,9 +52,18 @@ def is_about_groups(context: Context, statement: Statement) -> bool:
         return True
     if sessions is not None and context.connections.transactions.keys.state().waiting:
         return True  # A deferred check may still begin the transaction in a group.
+    if _prepared_name(context, statement) is not None:
+        return True
     if not context.gateway.catalog.grouped or context.client.node:
         return False
-    return PREFIX in statement.text or "SNAPSHOT" in statement.text.upper()
+    return isinstance(parse_transaction(statement.text), Prepare | HoldSnapshot)
+
+
+def _prepared_name(context: Context, statement: Statement) -> str | None:
+    """The internal name of the distributed transaction that a statement ends, if any. Only the primary knows it."""
+    names = {public_name(one): one for one in context.gateway.transactions.prepared.names if others_of(one)}
+    command = parse_transaction(statement.text) if names else None
+    return names.get(command.name) if isinstance(command, EndPrepared) else None
 
 
 def transact(context: Context, statement: Statement) -> Result:
@@ -58,41 +72,54 @@ def transact(context: Context, statement: Statement) -> Result:
     is_active = transaction is not None and transaction.state is State.ACTIVE and transaction.failure is None
     match parse_transaction(statement.text):
         case Commit(chain) if transaction is not None and is_active:
-            return _commit(context, sessions, transaction, chain=chain)
+            _end(context, sessions, transaction, partial(commit_groups, context, sessions, transaction))
+            if chain:
+                context.connections.transactions.begin(transaction.isolation, read_only=transaction.read_only)
+            return Result((), "COMMIT")
         case Prepare(name) if transaction is not None and is_active:
-            context.connections.transactions.keys.finish()
-            _check_prepares(sessions, transaction, name)
-            sessions.roll_back()
+            _check_name(name)
+            _end(
+                context, sessions, transaction, partial(prepare_groups, context, sessions, transaction, name)
+            )
+            return Result((), "PREPARE TRANSACTION")
+        case EndPrepared(_, commits) if transaction is None and (known := _prepared_name(context, statement)):
+            context.gateway.transactions.prepared.check_owner(known, partial(may_end, context))
+            end_prepared_groups(context, sessions, known, commits=commits)
+            return Result((), f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED")
         case Commit() | Rollback() | Prepare():
             sessions.roll_back()
-        case Savepoint() | Release() | RollbackTo():
-            # A group that has come later has got all savepoints that there were.
-            result = transact_at_home(context, statement.text)
-            for group in sorted(sessions.begun):
-                sessions.execute(group, statement.text).close()
-            return result
-        case HoldSnapshot(is_on) if transaction is not None:
+        case Savepoint() | Release() | RollbackTo() as command if transaction is not None:
+            if isinstance(command, RollbackTo):
+                sessions.snapshot_of = None
+            return _savepoint(context, sessions, transaction, statement.text)
+        case HoldSnapshot(is_on) if transaction is not None and not context.at_primary.has_groups:
             if is_on and sessions.changed and transaction.isolation is Isolation.REPEATABLE_READ:
                 raise snapshot_under_locks()
-            is_held = is_on and transaction.isolation is not Isolation.SERIALIZABLE
-            sessions.snapshot_of = transaction if is_held else None
+            sessions.snapshot_of = None
+            result = transact_at_home(context, statement.text)
+            if is_on:
+                hold_snapshot(context, sessions, transaction)
+            return result
     return transact_at_home(context, statement.text)
 
 
-def check_holds_no_snapshot(context: Context, sessions: GroupSessions) -> None:
-    """Refuse a query of distributed tables after HOLD SNAPSHOT, which the groups take no part in."""
-    if sessions.snapshot_of is not None and sessions.snapshot_of is context.connections.transactions.explicit:
-        raise NotSupportedError(
-            "distributed tables cannot be read after HOLD SNAPSHOT",
-            hint="A REPEATABLE READ transaction sees all groups as of its first statement.",
-        )
+def _savepoint(context: Context, sessions: GroupSessions, transaction: Transaction, sql: str) -> Result:
+    """Run a statement about savepoints everywhere. A group that has come later has got all that there were."""
+    snapshot, result = transaction.snapshot, transact_at_home(context, sql)
+    if transaction.snapshot != snapshot:
+        context.at_primary.has_only_read = False  # Only the primary knows which tables differ in the new one.
+    for group in sorted(sessions.begun):
+        sessions.execute(group, sql).close()
+    return result
 
 
-def _commit(context: Context, sessions: GroupSessions, transaction: Transaction, *, chain: bool) -> Result:
+def _end(
+    context: Context, sessions: GroupSessions, transaction: Transaction, end: Callable[[], None]
+) -> None:
     own = context.connections.transactions
     try:
         own.keys.finish()
-        commit_groups(context, sessions, transaction)
+        end()
     except BaseException:
         sessions.roll_back()  # Else the next statement would go on where this one was stopped.
         context.at_primary.roll_back(context)
@@ -105,27 +132,23 @@ def _commit(context: Context, sessions: GroupSessions, transaction: Transaction,
         context.at_primary.roll_back(context)
         with suppress(Error):
             own.commit()
-    if chain:
-        own.begin(transaction.isolation, read_only=transaction.read_only)
-    return Result((), "COMMIT")
 
 
-def _check_prepares(sessions: GroupSessions, transaction: Transaction, name: str) -> None:
+def _check_name(name: str) -> None:
     if name.startswith(PREFIX):
         raise ProgrammingError(
             f'transaction identifier "{name}" is reserved',
             sqlstate="42939",
             hint=f'Identifiers that begin with "{PREFIX}" are reserved for distributed commits.',
         )
-    if sessions.changed or (sessions.begun and transaction.isolation is Isolation.SERIALIZABLE):
-        raise NotSupportedError(
-            "cannot PREPARE a transaction that has modified or locked distributed tables",
-            hint="Use COMMIT instead.",
-        )
 
 
 def before_statement(context: Context, transaction: Transaction, statement: Statement) -> None:
-    """A statement of a REPEATABLE READ transaction is about to run, wherever. Raises errors.Error."""
+    """A statement of a transaction on a snapshot is about to run, wherever. Raises errors.Error."""
+    if transaction.isolation.sees_anew:
+        if statement.kind in DEFINITIONS or footprint_of(context, statement) is not None:
+            transact(context, Statement("HOLD SNAPSHOT OFF"))
+        return
     if transaction.left_out is None:
         settle_moment(context, transaction)
     if HOME in (transaction.left_out or ()) and tables_at_home(context, statement.text):

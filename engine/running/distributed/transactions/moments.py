@@ -47,7 +47,7 @@ def reading(
     """
     looks = {} if look_at_home is None else {HOME: look_at_home}
     if has_entered(context, sessions, groups):
-        if context.connections.transactions.open().isolation.sees_anew:
+        if context.connections.transactions.open().isolation.sees_anew and not sessions.holds_snapshot:
             _hold_still(sessions, looks | {one: partial(_hold_snapshot, sessions, one) for one in groups})
         return sessions
     lent = sessions.lend()
@@ -98,6 +98,20 @@ def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) 
     for group in groups:
         if replicas.read_alone(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
             lent.begin(group, "ISOLATION LEVEL REPEATABLE READ")
+
+
+def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+    """HOLD SNAPSHOT: have the queries that follow see all groups as of now. Raises errors.Error."""
+    if transaction.isolation is Isolation.REPEATABLE_READ:
+        sessions.roll_back()
+        settle_moment(context, transaction)
+    elif transaction.isolation.sees_anew:
+        looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
+        for group in groups_of(context):
+            enter(context, sessions, transaction, group)
+            looks[group] = partial(_hold_snapshot, sessions, group)
+        _hold_still(sessions, looks)
+        sessions.snapshot_of = transaction
 
 
 def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
@@ -168,8 +182,22 @@ def settle_moment(context: Context, transaction: Transaction) -> None:
     if not (transaction.read_only and may_lag(context)):
         wanted.append(HOME)
     looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
+    transaction.left_out = frozenset(wanted).difference(_begin_together(context, sessions, wanted, looks))
+
+
+def _begin_together(
+    context: Context, sessions: GroupSessions, wanted: Collection[str], looks: dict[str, Callable[[], object]]
+) -> Collection[str]:
+    """Begin the transaction on one snapshot in those of the groups that can be reached, which are returned."""
     seen = _Cutting(sessions, looks).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
-    transaction.left_out = frozenset(wanted).difference(seen)
+    for group in sessions.begun:
+        _repeat_savepoints(context, sessions, group)
+    return seen
+
+
+def _repeat_savepoints(context: Context, sessions: GroupSessions, group: str) -> None:
+    for name in context.connections.transactions.savepoints:
+        sessions.execute(group, f"SAVEPOINT {quote_identifier(name)}").close()
 
 
 def _is_reachable(sessions: GroupSessions, group: str) -> bool:
@@ -189,7 +217,8 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
     """
     transaction = context.connections.transactions.current
     if transaction is None or (
-        transaction.isolation.sees_anew and not (sessions.changed or sessions.reads_to_write)
+        transaction.isolation.sees_anew
+        and not (sessions.changed or sessions.reads_to_write or sessions.holds_snapshot)
     ):
         return False
     for group in groups:
@@ -201,20 +230,19 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
 def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
     """Have the session's transaction be open in a group, too. Raises errors.Error."""
     _tell_privileges(context, sessions, transaction)
-    if group in sessions.still:
+    if group in sessions.still and not sessions.holds_snapshot:
         sessions.still.discard(group)
         sessions.execute(group, "HOLD SNAPSHOT OFF").close()
     if group in sessions.begun:
         return
-    if transaction.isolation is not Isolation.REPEATABLE_READ or transaction.implicit:
+    is_on_snapshot = transaction.isolation is Isolation.REPEATABLE_READ and not transaction.implicit
+    if not is_on_snapshot or group not in groups_of(context):  # DDL may give a group its first table.
         sessions.begin(group, f"ISOLATION LEVEL {transaction.isolation.value.upper()}")
-        for name in context.connections.transactions.savepoints:
-            sessions.execute(group, f"SAVEPOINT {quote_identifier(name)}").close()
+        _repeat_savepoints(context, sessions, group)
         return
     if not sessions.begun and not transaction.left_out:
         # Its moment was settled without groups: by HOLD COMMITS, or before this node knew of any.
-        wanted = groups_of(context)
-        _Cutting(sessions, {}).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
+        _begin_together(context, sessions, groups_of(context), {})
     if group not in sessions.begun:
         sessions.open(group)  # It tells more if the group is still away.
         raise left_out(group)

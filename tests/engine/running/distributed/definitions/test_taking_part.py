@@ -38,7 +38,7 @@ def in_groups(groups: dict[str, Database]) -> dict[str, list[str]]:
     return {name: [table.name for table in one.catalog.ready_tables()] for name, one in groups.items()}
 
 
-@pytest.mark.parametrize("level", ["READ COMMITTED", "SERIALIZABLE"])
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 def test_all_of_it_or_nothing(session: Session, groups: dict[str, Database], level: str) -> None:
     before, states = (seen(session, groups), in_groups(groups)), []
     run(session, f"BEGIN ISOLATION LEVEL {level}")
@@ -76,9 +76,31 @@ def test_others_wait_or_miss_it(home: Database, session: Session) -> None:
     assert rows(other, "SELECT sum(x) FROM t") == [(4 * 990,)]
 
 
-def test_repeatable_read_is_refused(session: Session) -> None:
-    run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ")
-    assert error_of(session, CHANGES[3]).sqlstate == "25001"
+def test_ddl_at_repeatable_read_shows_no_later_commit(session: Session) -> None:
+    other = session.database.session()
+    run(session, *CHANGES[1:3])
+    for last in ("SELECT sum(w) FROM u", "COMMIT"):
+        run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", "FROM u")
+        run(other, "UPDATE u SET w = w + 1")
+        run(session, CHANGES[3])
+        if last == "COMMIT":
+            run(session, last)
+        else:
+            assert error_of(session, last).sqlstate == "40001"
+            run(session, "ROLLBACK")
+    assert rows(other, "SELECT sum(x) FROM t") == [(4000,)]
+
+
+def test_groups_get_their_first_table_at_repeatable_read(home: Database) -> None:
+    session = home.session()
+    for name, groups in (("a", "east"), ("b", "east, west")):
+        run(
+            session,
+            "BEGIN ISOLATION LEVEL REPEATABLE READ",
+            f"CREATE TABLE {name} (i INT) ON GROUPS ({groups})",
+        )
+        run(session, f"INSERT INTO {name} FROM range(5)", "COMMIT")
+    assert rows(session, "SELECT count(*) FROM a, b") == [(25,)]
 
 
 @pytest.mark.parametrize("is_decided", [False, True])

@@ -176,6 +176,18 @@ def test_serializable_fails_if_a_group_that_it_has_only_read_has_another_primary
     assert count(session) == 0
 
 
+def test_a_primary_that_is_in_doubt_answers_no_constraint_check(home: Database) -> None:
+    session, west = home.session(), home.gateway.groups.databases["west"]
+    session.execute("CREATE TABLE parent (id INT PRIMARY KEY) ON GROUPS (west)")
+    session.execute("CREATE TABLE child (p INT REFERENCES parent) ON GROUPS (east)")
+    session.execute("INSERT INTO parent VALUES (1)")
+    west.gateway.cluster = Node(west, west, is_deposed=True)
+    with pytest.raises(SerializationError):
+        session.execute("INSERT INTO child VALUES (1)")
+    west.gateway.cluster = None
+    assert session.execute("FROM child").fetchall() == []
+
+
 def test_decisions_are_forgotten_when_they_were_seen_before_whatever_clocks_say(home: Database) -> None:
     session, east = home.session(), home.gateway.groups.databases["east"].session()
     session.execute("INSERT INTO t SELECT * FROM range(100)")

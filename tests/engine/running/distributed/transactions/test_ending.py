@@ -5,11 +5,12 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error, IntegrityError
+from duckraft.engine.errors import IntegrityError
 from duckraft.engine.groups.steps import HOME
 from duckraft.engine.running.distributed.connections.sessions import sessions_of
 from duckraft.engine.running.distributed.transactions import committing
-from tests.engine.gateway.support import error_of
+from duckraft.engine.session import Session
+from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.distributed.bank import GROUPS, add, balances, transfer
 
 
@@ -111,15 +112,134 @@ def test_what_a_coordinator_has_left_here_is_settled(
 
 def test_users_prepare_what_has_changed_no_group(bank: Database) -> None:
     session = bank.session()
-    for place, name, sqlstate in [("till", "duckraft.mine", "42939"), ("e", "mine", "0A000")]:
-        session.execute("BEGIN")
-        add(session, place, 1)
-        with pytest.raises(Error) as caught:
-            session.execute(f"PREPARE TRANSACTION '{name}'")
-        assert caught.value.sqlstate == sqlstate
-        session.execute("ROLLBACK")
+    session.execute("BEGIN")
+    assert error_of(session, "PREPARE TRANSACTION 'duckraft.mine'").sqlstate == "42939"
+    session.execute("ROLLBACK")
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     add(session, "till", 1)
     session.execute("PREPARE TRANSACTION 'mine'")
     session.execute("COMMIT PREPARED 'mine'")
     assert balances(session) == (101, 100, 100)
+
+
+def prepare(session: Session, name: str, places: str, level: str = "READ COMMITTED") -> None:
+    session.execute(f"BEGIN ISOLATION LEVEL {level}")
+    for place in places.split():
+        add(session, place, 1)
+    assert session.execute(f"PREPARE TRANSACTION '{name}'").tag == "PREPARE TRANSACTION"
+
+
+def settle(session: Session) -> int:
+    sessions = sessions_of(session.context)
+    return sum(committing.settle_group(sessions, group, older_than_s=0) for group in (HOME, *GROUPS))
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+def test_a_prepared_transaction_waits_for_its_user(bank: Database, level: str) -> None:
+    other, name = bank.session(), "a.b:%2E" + "é" * 96
+    other.execute("SET lock_timeout = 20")
+    for places, verb, after in [
+        ("till e w", "ROLLBACK", (100, 100, 100)),
+        ("till e w", "COMMIT", (101, 101, 101)),
+        ("w", "COMMIT", (101, 101, 102)),
+    ]:
+        before = balances(other)
+        with bank.session() as session:
+            prepare(session, name, places, level)
+        assert (settle(other), balances(other)) == (0, before)
+        assert error_of(other, "DELETE FROM accounts WHERE place = 'w'").sqlstate == "55P03"
+        other.execute("BEGIN")
+        other.execute("INSERT INTO accounts VALUES ('e2', 3, 5)")
+        assert error_of(other, f"PREPARE TRANSACTION '{name}'").sqlstate == "42710"
+        other.execute(f"{verb} PREPARED '{name}'")
+        assert (settle(other), balances(other)) == (0, after)
+        assert error_of(other, f"{verb} PREPARED '{name}'").sqlstate == "42704"
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize("steps", [2, 3, 4])
+def test_an_interrupted_prepare_commits_only_if_it_was_complete(
+    bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int
+) -> None:
+    asking, asked = committing._ask, []
+
+    def and_then_goes(*arguments):
+        asked.append(asking(*arguments))
+        if len(asked) == steps:
+            raise Gone
+
+    with monkeypatch.context() as patched, bank.session() as gone:
+        patched.setattr(committing, "_ask", and_then_goes)
+        with pytest.raises(Gone):
+            prepare(gone, "x", "till e w")
+    session, is_complete = bank.session(), steps == 4
+    if is_complete:
+        session.execute("COMMIT PREPARED 'x'")
+    else:
+        assert "rolled back" in error_of(session, "COMMIT PREPARED 'x'").hint
+    assert (settle(session), balances(session)) == (0, (100 + is_complete,) * 3)
+
+
+@pytest.mark.slow
+def test_ddl_can_be_prepared(bank: Database) -> None:
+    session = bank.session()
+    for verb in ("ROLLBACK", "COMMIT"):
+        for sql in ("BEGIN", "ALTER TABLE accounts ADD UNIQUE (id)", "PREPARE TRANSACTION 'x'"):
+            session.execute(sql)
+        assert settle(session) == 0
+        session.execute(f"{verb} PREPARED 'x'")
+    assert error_of(session, "INSERT INTO accounts VALUES ('w', 1, 0)").sqlstate == "23505"
+
+
+SHUFFLED = "SELECT sum(a.balance) FROM accounts a JOIN accounts b ON a.id = 3 - b.id"
+
+
+@pytest.mark.slow
+def test_savepoints_at_repeatable_read(bank: Database) -> None:
+    session, other = bank.session(), bank.session()
+    other.execute("CREATE TABLE busy (id INT PRIMARY KEY) ON GROUPS (east, west)")
+    session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    session.execute("SAVEPOINT first")
+    add(session, "e", 7)
+    session.execute("ROLLBACK TO first")
+    add(session, "e", 1)
+    assert rows(session, SHUFFLED) == [(201,)]
+    session.execute("SAVEPOINT second")
+    other.execute("INSERT INTO busy FROM range(20)")
+    session.execute("UPDATE accounts SET balance = (SELECT min(id) FROM accounts)")
+    session.execute("SAVEPOINT third")
+    assert error_of(session, f"{SHUFFLED} WHERE error(a.place || b.place)")
+    session.execute("ROLLBACK TO second")
+    session.execute("SAVEPOINT fourth")
+    add(session, "w", 2)
+    assert rows(session, SHUFFLED) == [(203,)]
+    session.execute("COMMIT")
+    assert balances(other) == (100, 101, 102)
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize("query", [SHUFFLED, "FROM accounts", "FROM accounts WHERE place = 'e'"])
+def test_going_back_at_repeatable_read_shows_no_later_commit(bank: Database, query: str) -> None:
+    session = bank.session()
+    session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    session.execute("SAVEPOINT s")
+    session.execute("INSERT INTO accounts VALUES ('e2', 3, 0)")
+    transfer(bank.session(), "e", "w")
+    session.execute("ROLLBACK TO s")
+    assert error_of(session, query).sqlstate == "40001"
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
+def test_a_held_snapshot_covers_all_groups(bank: Database, level: str) -> None:
+    session, other = bank.session(), bank.session()
+    session.execute(f"BEGIN ISOLATION LEVEL {level}")
+    for moved in (0, 20):
+        session.execute("HOLD SNAPSHOT")
+        for _ in range(2):
+            transfer(other, "till", "e")
+            assert rows(session, SHUFFLED) == [(200 + moved,)]
+            assert balances(session) == (100 - moved, 100 + moved, 100)
+    session.execute("INSERT INTO till VALUES (2, 0)")
+    assert balances(session) == ((60, 140, 100) if level == "READ COMMITTED" else (80, 120, 100))
