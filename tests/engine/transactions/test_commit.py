@@ -7,7 +7,7 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -102,3 +102,13 @@ def test_an_interrupt_after_logging_stops_further_writes(
         session.execute("UPDATE t SET v = 2 WHERE k = 1")
     database.close()
     assert values_in(tmp_path / "db")[1] == 1
+
+
+def test_an_interrupt_while_waiting_for_an_earlier_commit_is_deferred(database: Database) -> None:
+    session, earlier = database.session(), MagicMock()
+    earlier.__enter__.side_effect = [KeyboardInterrupt, None]
+    database.gateway.transactions.stores[0].mutex.last_commit = earlier
+    with pytest.raises(KeyboardInterrupt):
+        session.execute("UPDATE t SET v = 1 WHERE k = 1")
+    session.execute("UPDATE t SET v = v + 1 WHERE k = 1")
+    assert values(session)[1] == 2

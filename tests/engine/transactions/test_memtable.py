@@ -9,7 +9,6 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +21,6 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.testing import crashpoints
 from duckraft.engine.transactions import store
-from duckraft.engine.transactions.commit import CommitPipeline
 from duckraft.engine.transactions.memtable import Memtable
 from duckraft.engine.transactions.row_cache import RowCache
 from duckraft.engine.transactions.write_set import WriteSet
@@ -347,22 +345,6 @@ def test_a_flush_that_was_interrupted_behind_its_commit_doubles_nothing(
         with pytest.raises(KeyboardInterrupt):
             session.execute("SELECT count(*) FROM t")
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(ENOUGH,)]
-
-
-def test_an_interrupt_of_who_led_is_no_failure_of_others_that_are_committed(
-    session: Session, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    commit = CommitPipeline.commit
-
-    def interrupted(gathering: Any, item: Any) -> None:
-        commit(gathering, item)
-        raise KeyboardInterrupt
-
-    monkeypatch.setattr(CommitPipeline, "commit", interrupted)
-    with ThreadPoolExecutor(1) as pool:
-        assert pool.submit(session.execute, INSERT, [1000, 0]).result().rowcount == 1
-    with pytest.raises(KeyboardInterrupt):
-        session.execute(INSERT, [1001, 0])
 
 
 @pytest.mark.slow
