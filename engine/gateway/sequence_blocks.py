@@ -148,7 +148,7 @@ class SequenceBlocks:
 
     def _states(self) -> list[tuple[_Key, int, int, int, int, bool]]:
         """(key, last value, lowest, highest, step, whether it cycles) of each sequence that was drawn from."""
-        with self._gateway.asking() as connection:
+        with self._gateway.asking(about_rows=False) as connection:
             found = duck.rows(
                 connection,
                 "SELECT system.main.lower(schema_name), system.main.lower(sequence_name), last_value,"

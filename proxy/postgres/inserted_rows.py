@@ -34,11 +34,13 @@ _HEAD = re.compile(
 )
 _CELL = re.compile(
     rf"{_BLANK}('[^']*+(?>''[^']*+)*+'|E'(?>[^'\\]++|''|\\\\)*+'|\$[1-9][0-9]{{0,4}}+|-?[0-9][0-9.]*+(?>e[-+]?[0-9]++)?+"
-    rf"|null|true|false)(?>::([a-z0-9 ]++))?+{_BLANK}(,|\){_BLANK}(?:,{_BLANK}\(|;?{_BLANK}\Z))",
+    rf"|null|true|false|now\(\)|current_timestamp)"
+    rf"(?>::([a-z0-9 ]++))?+{_BLANK}(,|\){_BLANK}(?:,{_BLANK}\(|;?{_BLANK}\Z))",
     re.IGNORECASE,
 )
 """A value, the type to which it is cast, and what parts it from the next one."""
 
+_CLOCKS = ("now()", "current_timestamp")
 _DAY = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
 _TIME = r"[0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]{1,6})?"
 _NUMBER = r"-?[0-9]+(?:\.[0-9]+)?"
@@ -82,11 +84,15 @@ _TAKES = {
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """head: the statement up to its rows. values, casts: by column, as they are written; a cast in small letters."""
+    """head: the statement up to its rows. values, casts: by column, as they are written; a cast in small letters.
+
+    clocks: the columns that have `now()` in every row. Their values are given as NULL.
+    """
 
     head: str
     values: list[list[str]]
     casts: list[frozenset[str]]
+    clocks: frozenset[int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,10 +135,16 @@ def rows_in(sql: str) -> Rows | None:
     if ends != list(range(width, len(cells) + 1, width)):
         return None
     columns = [cells[at::width] for at in range(width)]
+    clocks = frozenset(
+        at for at, column in enumerate(columns) if any(one[0].lower() in _CLOCKS for one in column)
+    )
+    if not all(value.lower() in _CLOCKS for at in clocks for value, _, _ in columns[at]):
+        return None
     return Rows(
         sql[: head.end() - 1],
-        [[value for value, _, _ in column] for column in columns],
+        [["NULL" if at in clocks else value for value, _, _ in column] for at, column in enumerate(columns)],
         [frozenset(cast.strip().lower() for _, cast, _ in column if cast) for column in columns],
+        clocks,
     )
 
 
@@ -151,6 +163,8 @@ def destination_of(session: Session, rows: Rows, in_duckdb: Callable[[str], str]
     if not len(names) == len(known.keys() & names) == len(rows.values):
         return None
     columns = tuple(known[name] for name in names)
+    if not all(columns[at].type.startswith("TIMESTAMP") for at in rows.clocks):
+        return None
     takes: list[Takes] = []
     for column, casts in zip(columns, rows.casts, strict=True):
         found = _TAKES.get(column.type.partition("(")[0]) if column.type[-1] != "]" else None

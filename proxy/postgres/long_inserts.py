@@ -60,7 +60,8 @@ class LongInsert(Statement):
             pa.array([None if one is None else str(one) for one in column], pa.string()) for column in values
         ]
         rows = pa.table(texts, names=[f"c{at}" for at in range(len(texts))]).to_reader()
-        casts = ", ".join(f"CAST(c{at} AS {column.type})" for at, column in enumerate(into.columns))
+        sources = ["now()" if at in self._rows.clocks else f"c{at}" for at in range(len(texts))]
+        casts = ", ".join(f"CAST({sources[at]} AS {column.type})" for at, column in enumerate(into.columns))
         text = f"{into.head} SELECT {casts} FROM {quote_identifier(HANDED_IN)}"
         return self._state.session.execute(text, rows=rows, written=self._sql)
 

@@ -88,6 +88,7 @@ class Defining:
         if self.transaction is None:
             self.wait()  # First: all writers would queue behind a wait for the catalog.
         self._acquire(transaction, CATALOG, Mode.EXCLUSIVE)
+        self._transactions.shared.show()  # What waits in memtables fits only the present definitions.
         if (undo := self._transactions.shared.definitions) is not None:
             undo.settle()
 

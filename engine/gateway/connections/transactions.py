@@ -133,6 +133,11 @@ class SessionTransactions:
     def _finish_checks(self, transaction: Transaction) -> None:
         if transaction.has_written or transaction.defines:
             self.keys.finish()
+            self._reserve_sequences(transaction)
+
+    def _reserve_sequences(self, transaction: Transaction) -> None:
+        """The values in a write set were reserved when they were drawn."""
+        if transaction.defines or not all(writer.rows for writer in transaction.writers.values()):
             self._before_commit()
 
     def leave(self) -> None:
@@ -388,7 +393,7 @@ class SessionTransactions:
             yield transaction
             if transaction.has_written:
                 self.write_sets.finish()
-                self._before_commit()
+                self._reserve_sequences(transaction)
             self._commit(transaction)
         finally:
             self.current = None

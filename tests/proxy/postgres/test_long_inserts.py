@@ -93,3 +93,15 @@ def test_parameters_get_the_types_of_their_columns_and_follow_the_table(client: 
         client.say(messages.Query("DELETE FROM t"), messages.Query(change))
         assert client.say(*run) == "2 C(INSERT 0 500) ZI"
         assert client.session.execute("SELECT n FROM t WHERE id = 10").fetchall() == [(expected,)]
+
+
+@pytest.mark.parametrize(("last", "count"), [("current_timestamp", 601), ("NULL", 600)])
+def test_a_column_of_now_has_one_time(client: Client, last: str, count: int) -> None:
+    client.say(messages.Query("CREATE TABLE u (id INT, made TIMESTAMP)"))
+    sql = f"{_INTO}{''.join(f'({number}, NOW()),  ' for number in range(600))}(600, {last})"
+    client.say(messages.Parse("s", sql, ()))
+    assert isinstance(client.backend._statements["s"].own, LongInsert) == (last != "NULL")
+    assert client.say(messages.Query(sql)) == "C(INSERT 0 601) ZI"
+    assert client.session.execute("SELECT count(made), count(DISTINCT made) FROM u").fetchall() == [
+        (count, 1)
+    ]

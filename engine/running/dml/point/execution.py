@@ -98,6 +98,7 @@ def run_serial(context: Context, statement: Statement, run: Callable[[Statement]
     if transactions.current.read_only if transactions.current else transactions.default_read_only:
         return None
     with keys_drawn(context, statement) as keyed:
+        context.gateway.sequences.settle()
         return None if keyed is statement else run(Statement(keyed.text))
 
 
