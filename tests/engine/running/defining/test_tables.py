@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 import pytest
 
 from duckraft.engine.catalog.model import Catalog
@@ -174,13 +176,20 @@ def test_tables_of_attached_databases_are_duckdbs_own(session: Session) -> None:
     assert rows(session, "SHOW TABLES") == []
 
 
+def exactly(value: object) -> str:
+    """As `repr`, with the UTC offset in place of the tzinfo class, which differs for rows from another node."""
+    if isinstance(value, list | tuple):
+        return f"{type(value).__name__}({', '.join(map(exactly, value))})"
+    return value.isoformat() if isinstance(value, datetime) else repr(value)
+
+
 def test_every_type_survives_loading_and_reading(session: Session) -> None:
     session.execute(
         "CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k, * EXCLUDE (range) FROM range(3), test_all_types()"
     )
     with_plain = rows(session, "SELECT * EXCLUDE (k) FROM t WHERE k = 1")
     plain = rows(session, "FROM test_all_types()")
-    assert sorted(map(repr, with_plain)) == sorted(map(repr, plain))
+    assert sorted(map(exactly, with_plain)) == sorted(map(exactly, plain))
 
 
 @pytest.mark.parametrize(
