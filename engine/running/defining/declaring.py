@@ -44,8 +44,9 @@ def origin_comment(query: str) -> str:
 
 def copied_columns(gateway: Gateway, query: str | None) -> tuple[Column, ...]:
     """The columns of a table that a CREATE TABLE AS takes as they are, under their new names."""
-    origin = _ORIGIN.search(query or "")
-    reader = Reader(bytes.fromhex(origin[1]).decode(errors="replace") if origin else query or "")
+    if origin := _ORIGIN.search(query or ""):  # Forwarding to the primary replaces the query a second time.
+        return copied_columns(gateway, bytes.fromhex(origin[1]).decode(errors="replace"))
+    reader = Reader(query or "")
     start = reader.find(0, "FROM", "TABLE") if reader.word(0) in ("SELECT", "FROM", "TABLE") else None
     found = None if start is None else name_at(reader.lexemes, start + 1)
     table = None if found is None else gateway.find_listed(found[0])

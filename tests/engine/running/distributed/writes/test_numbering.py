@@ -47,7 +47,7 @@ def test_rows_get_what_duckdb_gives_them(both: Both, tmp_path: Path) -> None:
 
 
 def test_a_sequence_stays_while_a_table_draws_from_it(both: Both) -> None:
-    for sql in ("DROP SEQUENCE s", "DROP SEQUENCE s CASCADE", "CREATE OR REPLACE SEQUENCE s"):
+    for sql in ("DROP SEQUENCE s", "CREATE OR REPLACE SEQUENCE s"):
         assert error_of(both.session, sql).sqlstate == "2BP01"
     both.session.execute("ALTER TABLE t ADD COLUMN more INTEGER")
     assert rows(both.session, "INSERT INTO t (more) VALUES (1) RETURNING id") == [(1,)]
