@@ -160,6 +160,8 @@ class Journal:
             with self._guard:
                 if record.kind in (Kind.COMMIT, Kind.CATALOG):
                     self._tickets[entry.index] = Ticket(entry.term)
+                    if not self._open_term:  # An earlier record was given up meanwhile.
+                        self._give_up(entry.index)
                 elif record.kind is Kind.MARK:
                     self._marks.add(entry.index)  # Now: a commit that waits for nobody could overtake it.
 
