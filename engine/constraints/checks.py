@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import replace
 
-from ..errors import IntegrityError, Violated
+from ..errors import IntegrityError, SerializationError, Violated
 from ..lazy import dataclass
 from ..participants.interface import ValueWait
 from ..transactions.key_locks import Purpose, ValueLock
@@ -174,6 +174,18 @@ class LinkCheck:
 
     def run(self) -> None:
         """Raise IntegrityError if a row refers to one of the values, and the parent has it not."""
+        parent = self.link.parent.table
+        try:
+            self._run()
+        finally:  # While a check is deferred, no lock keeps a distributed parent in its groups.
+            now = self.finder.gateway.catalog.listed_table(*parent.key)
+            if parent.is_distributed and now is not None and now.layout > parent.layout:
+                raise SerializationError(
+                    f'table "{parent.name}" was resharded during the transaction',
+                    hint="Retry the transaction.",
+                )
+
+    def _run(self) -> None:
         self.lock()
         finder, link = self.finder, self.link
         if self.values is not None and link.by_value:

@@ -102,7 +102,7 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
 
 
 def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
-    """The tables with keys over shards, or that some refer to: groups cannot keep these."""
+    """The tables with keys over shards, or that some refer to: in groups, each check would cross nodes."""
     kept = (
         (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
     )

@@ -12,8 +12,10 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
+from ..catalog.triggers import triggers_of
 from ..errors import OperationalError, SerializationError
 from ..gateway.connections.reach import reached
+from ..participants.markers import REQUEST
 from ..sql.classify import StatementKind
 from ..storage import interruption
 from ..storage.rows import HANDED_IN
@@ -95,7 +97,9 @@ def check(context: Context) -> None:
         context.switches is not None and catalog.resharding.switch not in context.switches
     )
     changed = [*_closed(context, catalog), *(one for one in catalog.listed_tables() if one.layout > layout)]
-    if is_fenced or _used(context, statement, catalog, changed):
+    # A trigger may write a table that is distributed by now, which takes another kind of transaction.
+    may_fire = statement.kind in _CHANGES and bool(triggers_of(catalog))
+    if is_fenced or may_fire or _used(context, statement, catalog, changed):
         if context.group_sessions is not None:
             context.group_sessions.planned.forget()
         raise MovedError
@@ -136,6 +140,8 @@ def _used(context: Context, statement: Statement, catalog: Catalog, tables: list
     if not tables or statement.kind in _OF_NO_TABLE:
         return []
     if statement.kind in _OF_ANY_TABLE or context.has_own_macros or context.temporaries:
+        return tables
+    if statement.written == REQUEST:  # Its table is named in a parameter.
         return tables
     if statement.kind in _CHANGES:  # Keys have it look at other tables, and change them.
         return [table for table in tables if reached(statement.text, catalog, catalog.linked_with(table))]

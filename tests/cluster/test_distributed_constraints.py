@@ -136,3 +136,13 @@ def test_writers_on_all_nodes_leave_no_orphan_and_no_duplicate(cluster, run):
 
     with ThreadPoolExecutor(4) as pool:
         assert set().union(*pool.map(work, range(4))) - {"40P01"} == {"23503", "23505"}
+
+
+def test_a_deferred_check_notices_that_its_parent_has_moved(cluster, run):
+    run("CREATE TABLE up (id INT PRIMARY KEY) ON GROUPS (g1)")
+    run("CREATE TABLE down (id INT REFERENCES up DEFERRABLE INITIALLY DEFERRED) ON GROUPS (g2)")
+    for sql in ("INSERT INTO up VALUES (1)", "BEGIN", "INSERT INTO down VALUES (1)"):
+        run(sql)
+    cluster["n1"].ask("ALTER TABLE up ON ALL NODES REVERSIBLE FOR '0'")
+    assert refusal(run, "COMMIT") == "40001"
+    run("INSERT INTO down VALUES (1)")

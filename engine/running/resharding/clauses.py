@@ -83,7 +83,6 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
     current = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     layouts.check_unlinked(sites.context.gateway, current)
     layouts.check_kept_keys(sites.context.gateway, wanted)
-    layouts.check_triggers(sites.context.gateway, wanted)
     blueprints = planning.described(sites, current, wanted).blueprints
     for table, blueprint in zip(current.tables, blueprints, strict=True):
         if table.name.lower() in blueprint.parents:

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...access.roles import RELATION
 from ...catalog.colocation import are_alike, colocated
 from ...catalog.grouped import ByGroup
 from ...catalog.model import Catalog, GroupedTable, Table
 from ...catalog.resharding import Layout, TableKey
-from ...catalog.triggers import triggers_of
 from ...errors import NotSupportedError, ProgrammingError
 from ...groups.steps import HOME
 from ...system_tables.grouped import clause_of
@@ -61,31 +59,18 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
 
 
 def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
-    """Raise NotSupportedError if tables would lose keys that duckraft keeps: these do not move with groups."""
+    """Raise NotSupportedError if tables would lose keys that duckraft keeps, by being copied bare."""
     for one in wanted.tables:
         table = gateway.catalog.listed_table(*one.key)
-        if table is None or not (wanted.groups or wanted.is_bare or table.is_distributed):
+        if table is None or not wanted.is_bare:
             continue
         if table.foreign_keys or keys_to(gateway.catalog, table):
-            raise held_by_key(
-                table, f"requires it to stay {'in its groups' if table.is_distributed else 'ON ALL NODES'}"
-            )
+            raise held_by_key(table, "would be lost")
         if table.unique_keys:
             raise NotSupportedError(
                 f'cannot reshard table "{table.name}": unique key "{table.unique_keys[0].name}" cannot be '
                 "enforced in the new layout",
                 hint="Drop the unique key first.",
-            )
-
-
-def check_triggers(gateway: Gateway, wanted: Layout) -> None:
-    """Raise NotSupportedError if tables that a trigger is on, or uses, would go to groups."""
-    leaving = {(RELATION, *table.key) for table in wanted.tables} if wanted.groups else set()
-    for trigger in triggers_of(gateway.catalog):
-        for _, _, name in sorted(leaving & {trigger.table, *trigger.definition.needs}):
-            raise NotSupportedError(
-                f'cannot distribute table "{name}" because {trigger} depends on it',
-                hint="Drop the trigger first.",
             )
 
 

@@ -39,7 +39,7 @@ Counts = Mapping[tuple[int, int], int]
 class Plan:
     """How tables get from one layout to another. blueprints: of the tables. shards: how many each source site has.
 
-    macros: the texts of those that their indexes may call.
+    macros: the texts of those that their indexes, or in groups their columns, may call.
     """
 
     source: Layout
@@ -171,6 +171,8 @@ def described(sites: Sites, source: Layout, target: Layout) -> Plan:
     shards = {site: len(blueprints[0].table.placements) for site, blueprints in told.items()}
     blueprints = tuple(next(iter(told.values())))
     called = " ".join(keys for one in blueprints for _, _, keys, _ in one.indexes).lower()
+    if target.groups:  # They get copies.
+        called += " ".join(one.columns_sql for one in blueprints).lower()
     macros = [one for one in sites.context.gateway.catalog.definitions if one.kind == "MACRO"]
     is_called = any(one.name.lower() in called for one in macros)  # One may call another.
     return Plan(source, target, blueprints, shards, tuple(one.sql for one in macros if is_called))

@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING
 from ...catalog.codec import table_to_json
 from ...catalog.colocation import are_alike
 from ...catalog.definition import placements_for
+from ...catalog.model import KeyKind
 from ...catalog.resharding import Layout, Stage, Task, Trouble
 from ...errors import Error, NotSupportedError
 from ...groups.steps import HOME
 from ...types import quote_identifier
 from ..distributed.connections.asking import DECISIONS
+from ..distributed.definitions.macros import share_macros
 from ..distributed.names.own_types import written_out
 from . import layouts, planning, tasks
 
@@ -98,10 +100,7 @@ def _make(sites: Sites, site: str, plan: Plan) -> None:
         tables = [_at_home(plan, number) for number in range(len(blueprints))]
     elif site in plan.targets:
         kept = {}
-        tables = [
-            replace(one.table, strategy=plan.strategy_in_groups(number), placements=(), is_pinned=False)
-            for number, one in enumerate(blueprints)
-        ]
+        tables = [_in_group(plan, number) for number in range(len(blueprints))]
         blueprints = tuple(
             replace(one, columns_sql=written_out(gateway, one.columns_sql, is_columns=True))
             for one in blueprints
@@ -109,12 +108,25 @@ def _make(sites: Sites, site: str, plan: Plan) -> None:
         schemas = (f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}" for table in tables)
         for sql in (DECISIONS, *dict.fromkeys(schemas)):
             sites.execute(site, sql).close()
+        share_macros(
+            sites.context, [site], ";".join(sql for one in blueprints for sql in one.statements("main"))
+        )
     names = tuple(table.key for table in plan.source.tables)
     if site in target.groups and not tables:
         sites.ask(site, "keep", names)
     else:
         made = [table_to_json(table) for table in tables]
         sites.ask(site, "make", names, made, kept, [one.packed() for one in blueprints], site != HOME)
+
+
+def _in_group(plan: Plan, number: int) -> Table:
+    table = plan.shadows[number].table
+    if not plan.source.groups:  # The keys that span shards stay in the metadata group's catalog.
+        is_kept = any(key.kind is KeyKind.PRIMARY for key in table.unique_keys)
+        table = replace(
+            table, foreign_keys=(), unique_keys=(), primary_key=() if is_kept else table.primary_key
+        )
+    return replace(table, strategy=plan.strategy_in_groups(number), placements=(), is_pinned=False)
 
 
 def _at_home(plan: Plan, number: int) -> Table:
@@ -124,7 +136,7 @@ def _at_home(plan: Plan, number: int) -> Table:
         strategy=wanted.strategy,
         placements=wanted.placements,
         is_pinned=wanted.is_pinned,
-        primary_key=there.primary_key,
+        primary_key=() if plan.target.is_bare else plan.source.tables[number].primary_key,
         replication=there.replication,
         constraint_names=there.constraint_names,
     )

@@ -19,7 +19,7 @@ from ...resharding import rules, steps
 from ...types import quote_identifier
 from ..distributed.connections.asking import carry_out
 from ..distributed.connections.sessions import sessions_of
-from ..distributed.definitions.catalog_sync import made_by
+from ..distributed.definitions.catalog_sync import refresh
 from . import layouts, planning, tasks
 from .site import shadows
 from .site.requests import Site
@@ -38,7 +38,6 @@ def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
     source = layouts.layout_of(catalog, task.names)
     layouts.check_unlinked(sites.context.gateway, source)
     layouts.check_kept_keys(sites.context.gateway, plan.target)
-    layouts.check_triggers(sites.context.gateway, plan.target)
     is_changing = any(catalog.grouped[name].change for name in task.names if source.groups)
     if is_changing or not layouts.is_same(plan.source, source):
         raise outdated("the schema has changed")
@@ -61,7 +60,7 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
     has_more = (
         bool(task.groups) or any(one.is_trimmed for one in task.kept) or plan.target.tables[0].is_reference
     )
-    catalog = _over_groups(shadows.swapped(before, shadow, switch, is_closed=has_more), plan, switch)
+    catalog = _over_groups(shadows.swapped(before, shadow, switch, is_closed=has_more), before, plan, switch)
     left = replace(plan.source, group_shards=plan.shards[plan.sources[0]] if plan.source.groups else 0)
     now = replace(now, stage=Stage.SWITCHING, target=left, switch=switch, trouble=Trouble(), is_paused=False)
     now = now if plan.is_uniform else replace(now, reversible_s=0.0)
@@ -108,9 +107,7 @@ def _learn_definitions(sites: Sites, task: Task) -> None:
     for name in task.names:
         one = gateway.catalog.grouped.get(name)
         if one is not None and one.change is None:
-            one = replace(one, made_by=made_by(sessions_of(sites.context), one.groups[0], one.table))
-            gateway.catalogs.publish(gateway.catalog.with_grouped(one))
-            gateway.views.show_over_groups([one])
+            refresh(gateway, sessions_of(sites.context), one)
 
 
 def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list[str]]]:
@@ -126,9 +123,10 @@ def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list
     ]
 
 
-def _over_groups(catalog: Catalog, plan: Plan, switch: int) -> Catalog:
+def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> Catalog:
     """A catalog that has the tables over the groups of the plan, or over none."""
-    for table, wanted, blueprint in zip(plan.source.tables, plan.target.tables, plan.shadows, strict=True):
+    for wanted, blueprint in zip(plan.target.tables, plan.shadows, strict=True):
+        table = before.table_of(wanted.key)  # Its keys may have changed since the plan was made.
         one = catalog.grouped.get(table.key)
         if one is not None:
             catalog = catalog.without_grouped(one)
@@ -137,7 +135,7 @@ def _over_groups(catalog: Catalog, plan: Plan, switch: int) -> Catalog:
                 table,
                 strategy=wanted.strategy,
                 is_pinned=wanted.is_pinned,
-                primary_key=blueprint.table.primary_key,
+                primary_key=() if plan.target.is_bare else table.primary_key,
                 placements=(),
                 version=catalog.version + 1,
                 layout=switch,

@@ -98,7 +98,7 @@ def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, i
 
 def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -> Catalog:
     """The catalog in which a shadow and its tables have changed places."""
-    live = live_tables(catalog, shadow)
+    before, live = catalog, live_tables(catalog, shadow)
     resharding = catalog.resharding.with_shadow(
         replace(shadow, tables=tuple(live), switch=switch, is_closed=is_closed)
     )
@@ -106,7 +106,7 @@ def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -
         catalog = catalog.without_table(table)
     for table in shadow.tables:
         # Keys that duckraft keeps are in no file, and may have changed since the shadow was made.
-        now = next((one for one in live if one.key == table.key), table)
+        now = before.listed_table(*table.key) or table
         kept = replace(table, foreign_keys=now.foreign_keys, unique_keys=now.unique_keys)
         if now.unique_keys != table.unique_keys:
             kept = replace(kept, primary_key=now.primary_key)

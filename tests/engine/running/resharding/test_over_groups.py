@@ -70,7 +70,8 @@ def test_all_that_is_defined_goes_to_groups_and_comes_back(home):
         "CREATE SCHEMA s",
         "CREATE TYPE mood AS ENUM ('sad', 'ok')",
         "CREATE SEQUENCE ids",
-        "CREATE TABLE s.t (id BIGINT DEFAULT nextval('ids') PRIMARY KEY, m mood DEFAULT 'ok', n INT CHECK (n > 0))",
+        "CREATE MACRO ok(n) AS n > 0",
+        "CREATE TABLE s.t (id BIGINT DEFAULT nextval('ids') PRIMARY KEY, m mood DEFAULT 'ok', n INT CHECK (ok(n)))",
         "CREATE INDEX by_n ON s.t (n)",
         "COMMENT ON COLUMN s.t.n IS 'count'",
         "CREATE VIEW seen AS FROM s.t",
@@ -89,6 +90,50 @@ def test_all_that_is_defined_goes_to_groups_and_comes_back(home):
         assert refused(session, "INSERT INTO s.t (id, n) VALUES (0, 0)").sqlstate == "23514"
         session.execute("ALTER TABLE s.t ADD more INT")
         session.execute("ALTER TABLE s.t DROP more")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("moved", ["t", "child", "log"])
+def test_keys_and_triggers_hold_wherever_a_table_goes(home, moved):
+    session = home.session()
+    for sql in (
+        "CREATE TABLE t (id BIGINT, k INT PRIMARY KEY, u INT UNIQUE) SHARD BY HASH (id)",
+        "CREATE TABLE child (id BIGINT, k INT REFERENCES t ON DELETE CASCADE) SHARD BY HASH (id)",
+        "CREATE TABLE log (id BIGINT) SHARD BY HASH (id)",
+        "INSERT INTO t SELECT range, range, range FROM range(50)",
+        "INSERT INTO child SELECT range, 49 - range FROM range(50)",
+        "CREATE TRIGGER logged AFTER INSERT ON t FOR EACH STATEMENT INSERT INTO log VALUES (1)",
+    ):
+        session.execute(sql)
+    listed = "SELECT table_name, constraint_text FROM duckdb_constraints() ORDER BY ALL"
+    constraints = rows(session, listed)
+    moves = [f"ALTER TABLE {moved} {layout} REVERSIBLE FOR '0'" for layout in (*LAYOUTS[1:], LAYOUTS[0])]
+    moves += [f"ALTER TABLE {moved} {LAYOUTS[1]} REVERSIBLE FOR '1h'", "REVERSE TASK 6"]
+    for count, move in enumerate(moves, 1):
+        session.execute(move)
+        assert rows(session, listed) == constraints
+        assert home.catalog.table_of(("main", "t")).primary_key == ("k",)
+        for values in (f"99, {1 - count}, 99", f"99, 99, {1 - count}"):
+            assert refused(session, f"INSERT INTO t VALUES ({values})").sqlstate == "23505"
+        session.execute(f"INSERT INTO t VALUES ({count}, {-count}, {-count})")
+        session.execute(f"DELETE FROM t WHERE k = {count}")
+        assert refused(session, f"INSERT INTO child VALUES (0, {count})").sqlstate == "23503"
+        assert rows(session, "SELECT count(*), (SELECT count(*) FROM log) FROM child") == [
+            (50 - count, count)
+        ]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("before", "after"), list(itertools.permutations(LAYOUTS[:3], 2)))
+def test_a_key_that_is_added_during_the_copy_is_kept(home, monkeypatch, before, after):
+    session = home.session()
+    session.execute(f"CREATE TABLE t {before} AS SELECT range AS id, range AS v FROM range(50)")
+    with held_before(monkeypatch, "digests") as reach:
+        session.execute(f"ALTER TABLE t {after} REVERSIBLE FOR '0' NOWAIT")
+        reach()
+        session.execute("ALTER TABLE t ADD UNIQUE (v)")
+    session.execute("WAIT FOR TASK 1")
+    assert refused(session, "INSERT INTO t VALUES (99, 1)").sqlstate == "23505"
 
 
 def test_a_sequence_stays_with_its_owner(home):
