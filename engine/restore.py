@@ -8,31 +8,18 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
 from datetime import datetime
-from functools import partial
 from pathlib import Path
 
-from .archive.changes import Changes
 from .archive.objects import Objects
-from .archive.timeline import BaseBackup, Timeline, timelines
+from .archive.timeline import BaseBackup, timelines
 from .backup.clusters import ClusterArchive, Restoration
-from .backup.restoring import LATEST, Target, choose, position_of
+from .backup.restoring import LATEST, Target, choose, just_before, position_of
 from .backup.standby.making import make_standby
-from .coordination.outline import HOME_NAME, Outline, group_in
-from .database import Database
 from .errors import DataError
-from .gateway.instance import open_instance
-from .groups.names import PREFIX, decider_of
-from .groups.steps import HOME
 from .lazy import dataclass
-from .running.opening import open_gateway
-from .running.resharding.runner import Runners
-from .session import Session
 from .sql.moments import moment_us
 from .storage import interruption
-from .types import quote_string
 
 _TRANSACTION = re.compile(r"[0-9a-f]{16}-[0-9a-f]{4}-[0-9a-f]{8}")
 _Place = str | os.PathLike[str]
@@ -92,14 +79,11 @@ def restore(
     transaction = before if to is None else to if _TRANSACTION.fullmatch(str(to)) else None
     if transaction is not None:
         found, position = position_of(objects, str(transaction), timeline)
-        target = Target(position=position) if before is None else _just_before(found, position)
+        target = Target(position=position) if before is None else just_before(found, position)
     else:
         target = LATEST if to is None else Target(moment_us(str(to)))
         found, _ = choose(objects, target, timeline)
-    settle = partial(_settle, threads=threads, memory_limit=memory_limit)
-    return ClusterArchive(found, key).restore(
-        Path(path), target, settle, threads=threads, memory_limit=memory_limit
-    )
+    return ClusterArchive(found, key).restore(Path(path), target, threads=threads, memory_limit=memory_limit)
 
 
 def list_backups(
@@ -118,47 +102,3 @@ def list_backups(
             reaches = [(base, part.reach(base)) for base in part.bases()]
             listed += [Listed(one.name, name, base, reach.until_us) for base, reach in reaches if reach]
     return listed
-
-
-def _just_before(timeline: Timeline, position: int) -> Target:
-    """By its time, too: groups go on committing, however long ago the commit before it was."""
-    _, base = choose(timeline.objects, Target(position=position - 1), timeline.name)
-    with Changes(timeline, base.start) as changes:
-        time_us = next(one.time_us for one in changes.read() if one.position >= position)
-    return Target(time_us - 1, position - 1)
-
-
-def _settle(path: Path, outline: Outline, threads: int | None, memory_limit: str | None) -> None:
-    """End what is prepared over groups as the group that decides has it, as `groups.commits.settle` would."""
-    places = {HOME: path / HOME_NAME}
-    places |= {
-        one.name.lower(): group_in(path, one) for one in outline.groups if group_in(path, one).exists()
-    }
-    opened = partial(_opened, threads=threads, memory_limit=memory_limit)
-    prepared: dict[str, list[str]] = {}
-    decided: set[tuple[str, str]] = set()
-    for group, place in places.items():
-        with opened(place) as session:
-            gateway = session.context.gateway
-            prepared[group] = [
-                name for name in gateway.transactions.prepared.names if name.startswith(PREFIX)
-            ]
-            if group != HOME and gateway.catalog.table("main", "group_decisions") is not None:
-                rows = session.execute("SELECT id FROM group_decisions WHERE is_committed").fetchall()
-                decided.update((group, name) for (name,) in rows)
-    for group in filter(prepared.get, places):
-        with opened(places[group]) as session:
-            for name in prepared[group]:
-                if name in prepared.get(decider_of(name).lower(), ()):
-                    continue  # A user has prepared it, and has yet to decide.
-                verb = "COMMIT" if (decider_of(name).lower(), name) in decided else "ROLLBACK"
-                session.execute(f"{verb} PREPARED {quote_string(name)}").close()
-
-
-@contextmanager
-def _opened(path: Path, threads: int | None, memory_limit: str | None) -> Iterator[Session]:
-    """A session on one part of a cluster. Tasks that move rows need all parts, so they wait."""
-    gateway = open_gateway(path, None, partial(open_instance, threads, memory_limit))
-    gateway.shared(Runners).close()
-    with Database(gateway) as database, database.session() as session:
-        yield session

@@ -3,13 +3,12 @@
 All are taken to one time. No commit has an earlier one than what has caused it (`duckraft.proxy.node.carried_time`), so
 that is a state which a crash of all nodes could have left.
 Promises: a moment that a group with tables does not have is refused. The outline is written last.
-Leaves to others: each database (`restoring.py`), how they lie (`coordination/outline.py`), ending what is prepared over
-groups (`restore.py`).
+Leaves to others: each database (`restoring.py`), how they lie (`coordination/outline.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,11 +18,14 @@ from ..catalog.store import CatalogStore
 from ..coordination.outline import GROUPS_NAME, HOME_NAME, OUTLINE_NAME, GroupOutline, Outline, group_in
 from ..errors import DataError, Error
 from ..gateway.groups import groups_used
+from ..groups.names import PREFIX, decider_of
+from ..groups.steps import HOME
 from ..lazy import dataclass
-from ..storage import interruption
+from ..storage import duck, interruption
 from ..storage.directory import replace_file
 from .outlines import archived_groups, group_location, outlines_from
 from .restoring import LATEST, Restored, Target, choose, new_directory, restore
+from .scratch_database import ScratchPlace
 
 _NOT_THERE = ("22023", "58P01")
 """What `choose` says of a moment that an archive does not have, and of one without a base backup."""
@@ -62,12 +64,11 @@ class ClusterArchive:
         self,
         path: Path,
         target: Target,
-        settle: Callable[[Path, Outline], None],
         *,
         threads: int | None = None,
         memory_limit: str | None = None,
     ) -> Restoration:
-        """Make a directory, which is missing or empty. settle: called for one with groups, before it is complete."""
+        """Make a directory, which is missing or empty."""
         held_back_by = ""
         if target == LATEST:
             target, held_back_by = self._latest()
@@ -77,25 +78,37 @@ class ClusterArchive:
             done = restore(self._timeline, base, home, target, threads=threads, memory_limit=memory_limit)
             time_us = target.time_us or done.time_us
             outlines = outlines_from(self._timeline, None if target == LATEST else time_us)
-            found = self._groups_at(time_us, outlines, groups_used(CatalogStore(home).load()))
-            parts: list[Restored] = [done]
-            for group, (timeline, base) in found.items():
-                (path / GROUPS_NAME).mkdir(0o700, exist_ok=True)
-                place, moment = group_in(path, group), Target(time_us)
-                parts.append(
-                    restore(timeline, base, place, moment, threads=threads, memory_limit=memory_limit)
-                )
+            found = self.restore_groups(home, time_us, outlines, threads, memory_limit)
             names = {group.name.lower() for group in found}
             empty = (group for group in outlines[0].groups if group.name.lower() not in names)
             outline = replace(outlines[0], groups=(*found, *empty))
-            if self._ids:
-                settle(path, outline)
             if self._ids or outline != Outline():
                 replace_file(path / OUTLINE_NAME, outline.encoded())
-        commits = sum(part.commits for part in parts)
+        commits = sum(part.commits for part in (done, *found.values()))
         return Restoration(
             path, self._timeline.name, time_us, commits, tuple(group.name for group in found), held_back_by
         )
+
+    def restore_groups(
+        self,
+        home: Path,
+        time_us: int,
+        outlines: Sequence[Outline],
+        threads: int | None,
+        memory_limit: str | None,
+    ) -> dict[GroupOutline, Restored]:
+        """Restore the groups beside a restored metadata group, and resolve the distributed commits in all of them."""
+        found = self._groups_at(time_us, outlines, groups_used(CatalogStore(home).load()))
+        places, restored = {HOME: home}, {}
+        for group, (timeline, base) in found.items():
+            (home.parent / GROUPS_NAME).mkdir(0o700, exist_ok=True)
+            place = places[group.name.lower()] = group_in(home.parent, group)
+            restored[group] = restore(
+                timeline, base, place, Target(time_us), threads=threads, memory_limit=memory_limit
+            )
+        if self._ids:
+            _settle(places, ScratchPlace(home.parent, threads, memory_limit))
+        return restored
 
     def _latest(self) -> tuple[Target, str]:
         """The last moment that all have reached, and the group that has no later one."""
@@ -147,6 +160,23 @@ class ClusterArchive:
     def _objects(self, id_: str) -> Objects:
         location = group_location(self._timeline.objects.location, self._timeline.name, id_)
         return Objects.open(location, self._key_file).patient(interruption.check)
+
+
+def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
+    """End what is prepared over groups as the group that decides has it, as `groups.commits.settle` would."""
+    prepared: dict[str, list[str]] = {}
+    decided: set[str] = set()
+    for group, place in places.items():
+        with scratch.opened(place) as gateway, gateway.asking() as connection:
+            prepared[group] = [one for one in gateway.transactions.prepared.names if one.startswith(PREFIX)]
+            if group != HOME and gateway.catalog.table("main", "group_decisions") is not None:
+                rows = duck.rows(connection, "SELECT id FROM group_decisions WHERE is_committed")
+                decided.update(name for (name,) in rows)
+    for group in filter(prepared.get, places):
+        with scratch.opened(places[group]) as gateway, gateway.writing() as transactions:
+            for name in prepared[group]:
+                if name not in prepared.get(decider_of(name).lower(), ()):  # Else its user has yet to decide.
+                    transactions.preparing.end(name, lambda _: True, commits=name in decided)
 
 
 def _end_us(timeline: Timeline, base: BaseBackup) -> int:

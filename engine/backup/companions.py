@@ -20,6 +20,9 @@ class Companion(Protocol):
     def back_up(self, *, is_whole: bool) -> None:
         """Take base backups; return when all can be restored to a moment behind them. Raises errors.Error."""
 
+    def flush(self) -> None:
+        """Return when all its parts have archived what is acknowledged by now. Raises errors.Error."""
+
     def statuses(self, own: Status) -> Mapping[str, Status]:
         """How its parts are, by what messages call them. It asks nobody. own: the database's."""
 

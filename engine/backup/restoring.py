@@ -114,6 +114,14 @@ def position_of(objects: Objects, transaction: str, timeline: str | None = None)
     )
 
 
+def just_before(timeline: Timeline, position: int) -> Target:
+    """By its time, too: groups go on committing, however long ago the commit before it was."""
+    _, base = choose(timeline.objects, Target(position=position - 1), timeline.name)
+    with Changes(timeline, base.start) as changes:
+        time_us = next((one.time_us - 1 for one in changes.read() if one.position >= position), None)
+        return Target(time_us or changes.until_us, position - 1)
+
+
 def restore(
     timeline: Timeline,
     base: BaseBackup,

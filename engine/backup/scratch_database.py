@@ -34,8 +34,8 @@ class ScratchPlace:
     """folder: for files. threads, memory_limit: what the restored database may take."""
 
     folder: Path
-    threads: int
-    memory_limit: str
+    threads: int | None
+    memory_limit: str | None
 
     def restore(self, timeline: Timeline, base: BaseBackup, target: Target) -> Restored:
         """Have the database there as it was at a target. Raises errors.Error."""
@@ -49,9 +49,11 @@ class ScratchPlace:
         return self.folder / "database"
 
     @contextmanager
-    def opened(self) -> Iterator[Gateway]:
-        """The restored database, recovered as after a crash. Raises errors.Error."""
-        gateway = open_gateway(self.path, None, partial(open_instance, self.threads, self.memory_limit))
+    def opened(self, path: Path | None = None) -> Iterator[Gateway]:
+        """The restored database, or a group of it, recovered as after a crash. Raises errors.Error."""
+        gateway = open_gateway(
+            path or self.path, None, partial(open_instance, self.threads, self.memory_limit)
+        )
         try:
             go_on_unless_cancelled()
             yield gateway

@@ -102,9 +102,13 @@ class ClusterArchiving:
         if self._groups.known():
             settings = self._gateway.catalog.archive
             self._tell_all(Wish(settings, CLOCK.next_us(), backs_up=True, is_whole=is_whole), lambda _: True)
-            now_us = CLOCK.next_us()
-            self._tell_all(Wish(settings, now_us, _FLUSH_S), lambda status: status.until_us >= now_us)
+            self.flush()
             archiver_of(self._gateway).flush(_FLUSH_S)
+
+    def flush(self) -> None:
+        """As `Companion.flush`."""
+        settings, now_us = self._gateway.catalog.archive, CLOCK.next_us()
+        self._tell_all(Wish(settings, now_us, _FLUSH_S), lambda status: status.until_us >= now_us)
 
     def statuses(self, own: Status) -> Mapping[str, Status]:
         """As `Companion.statuses`."""

@@ -86,6 +86,57 @@ def test_groups_come_back_as_of_one_moment_on_other_nodes(tmp_path: Path) -> Non
         )
 
 
+def test_distributed_tables_are_restored(tmp_path: Path) -> None:
+    views = [
+        "FROM t ORDER BY id",
+        "FROM kinds ORDER BY id",
+        "SELECT sql, comment FROM duckdb_tables() UNION ALL SELECT sql, comment FROM duckdb_indexes() ORDER BY 1",
+        "SELECT table_name, shard, holds, rows FROM duckraft.shards ORDER BY ALL",
+    ]
+    with cluster_in(tmp_path / "cluster", 1) as cluster:
+        ask = cluster["n1"].ask
+        for sql in (
+            "CREATE REPLICATION GROUP east ON NODES (n1)",
+            "CREATE REPLICATION GROUP west ON NODES (n1)",
+            f"SET GLOBAL archive = '{tmp_path / 'archive'}'",
+            "CREATE SEQUENCE ids",
+            "CREATE TABLE kinds (id INT PRIMARY KEY, v VARIANT) REFERENCE REPLICATION SYNC ON GROUPS (east, west)",
+            "CREATE TABLE t (id INT PRIMARY KEY DEFAULT nextval('ids'), u INT UNIQUE, kind INT REFERENCES kinds,"
+            " CONSTRAINT small CHECK (u < 999)) ON GROUPS (east)",
+            "CREATE INDEX by_kind ON t (kind)",
+            "COMMENT ON TABLE t IS 'mine'",
+            "INSERT INTO kinds VALUES (1, 7)",
+            "ALTER TABLE t ON GROUPS (east, west) REVERSIBLE FOR '0'",
+            "INSERT INTO t (u, kind) SELECT range, 1 FROM range(100)",
+        ):
+            ask(sql)
+        with duckraft.connect(cluster["n1"].place.url) as connection:
+            connection.execute("BEGIN; DELETE FROM t WHERE u >= 40; PREPARE TRANSACTION 'x'")
+        then = datetime.now(UTC)
+        ask("COMMIT PREPARED 'x'")
+        assert ask(f"RESTORE TABLE t AS OF '{then}' AS copy")[0][:2] == ("copy", 100)
+        ask("DROP TABLE copy")
+        before = list(map(ask, views))
+        for sql in ("CREATE TABLE mark (i INT)", "DROP TABLE mark", "DROP TABLE t, kinds"):
+            ask(sql)
+        ((position, *_),) = ask("SHOW COMMITS OF mark LIMIT 1")
+        for name in ("kinds", "t"):
+            ask(f"RESTORE TABLE {name} BEFORE POSITION {position}")
+        assert list(map(ask, views)) == before
+        for values, why in (("1, 1", "unique"), ("500, 2", "foreign key"), ("999, 1", "CHECK")):
+            with pytest.raises(Error, match=why):
+                ask(f"INSERT INTO t (u, kind) VALUES ({values})")
+        ask("ALTER TABLE t DROP CONSTRAINT small")
+        ask("INSERT INTO t (u) VALUES (999)")
+        ask("DROP TABLE t, kinds")
+        for group in ("west", "east"):
+            ask(f"DROP REPLICATION GROUP {group}")
+            ask(f"RESTORE TABLE t BEFORE POSITION {position}")
+            assert ask(views[0]) == before[0]
+            ask("DROP TABLE t")
+        assert cluster.bugs() == []
+
+
 def test_a_group_that_cannot_archive_shows_in_the_status_and_in_a_restore(tmp_path: Path) -> None:
     archive = tmp_path / "archive"
     with cluster_in(tmp_path / "old", 1) as cluster:

@@ -19,6 +19,7 @@ from duckraft.engine.backup.outlines import (
 )
 from duckraft.engine.coordination.outline import GroupOutline, Outline
 from duckraft.engine.database import Database
+from duckraft.engine.groups.names import name_for
 from duckraft.engine.restore import list_backups, restore
 from duckraft.engine.running.distributed.connections.asking import DECISIONS
 from duckraft.engine.storage.log_clock import now_us
@@ -91,6 +92,17 @@ def test_what_is_prepared_over_groups_ends_as_its_decider_says(played: Played, t
     for time_us, rows in ((prepared_us, 0), (decided_us, 1)):
         done = restore(played.archive, tmp_path / str(time_us), to=moment(time_us), threads=1)
         assert (done.groups, rows_in(done.path)) == (("East", "west"), [(rows, 1), (rows, 0), (rows, 0)])
+
+
+@pytest.mark.slow
+def test_what_a_user_has_prepared_over_groups_stays_prepared(played: Played, tmp_path: Path) -> None:
+    name = name_for("1", "East", ["", "west"], "mine")
+    for id_ in ("", "w", "e"):
+        time_us = played.run(id_, "BEGIN", "INSERT INTO t VALUES (1)", f"PREPARE TRANSACTION '{name}'")
+    played.flush()
+    assert (
+        rows_in(restore(played.archive, tmp_path / "new", to=moment(time_us), threads=1).path) == [(0, 1)] * 3
+    )
 
 
 def test_the_latest_moment_is_the_last_that_all_have_reached(played: Played, tmp_path: Path) -> None:

@@ -9,15 +9,18 @@ Leaves to others: what is made (`plan.py`), for whom (`fate.py`), how rows come 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from ...access.roles import RELATION
 from ...archive.timeline import Timeline
 from ...catalog.model import Table
-from ...errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
+from ...coordination.outline import GroupOutline, group_in
+from ...errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.backups import RestoredTable
 from ...gateway.gateway import Gateway
 from ...gateway.sessions import Client
@@ -25,19 +28,23 @@ from ...results.result import Result
 from ...running.context import Context
 from ...running.defining.constraint_names import some_names
 from ...running.defining.definitions import changing_definitions
+from ...running.distributed.connections.sessions import sessions_of
 from ...shards.definitions import constraints_of
 from ...sql.lexer import significant
 from ...sql.moments import datetime_of
 from ...sql.statement import Statement
 from ...storage import interruption
 from ...types import Parameters, quote_identifier
+from ..clusters import ClusterArchive
+from ..companions import Companions
 from ..lineage import base_for
-from ..restoring import Target
-from ..scratch_database import go_on_unless_cancelled, scratch_place
+from ..outlines import outlines_from
+from ..restoring import Restored, Target, just_before
+from ..scratch_database import ScratchPlace, go_on_unless_cancelled, scratch_place
 from .fate import Fate, catalogs_behind
-from .former import FormerTable, Name, folded, shown
+from .former import FormerTable, Name, folded, shown, written
 from .plan import Plan
-from .rows import Load, loading
+from .rows import load_rows
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -79,23 +86,59 @@ def restore_table(
     with scratch_place(gateway) as place:
         restored = place.restore(timeline, base, target)
         with place.opened() as past:
-            former = FormerTable.of(past, _find(past, table))
-            name = name or (former.table.schema, former.table.name)
-            fate = Fate(former)
-            fate.follow(catalogs_behind(restored, own[own.index(timeline) :], place.folder))
-            fate.follow([gateway.catalog])
-            _check_is_free(gateway, name, is_own=folded(name) == folded(table) and not fate.has_successor)
-            plan = Plan(gateway, former, fate, name)
-            # As one that another node has sent, it fails here if this node ceases to be the primary.
-            client = Client(
-                application="restore", node="" if gateway.cluster is None else gateway.cluster.node
+            is_distributed = _find(past, table).is_distributed
+        groups = _restore_groups(gateway, place, timeline, target) if is_distributed else {}
+        former, sources = _former(place, groups, table)
+        name = name or (former.table.schema, former.table.name)
+        fate = Fate(former)
+        fate.follow(catalogs_behind(restored, own[own.index(timeline) :], place.folder))
+        fate.follow([gateway.catalog])
+        _check_is_free(gateway, name, is_own=folded(name) == folded(table) and not fate.has_successor)
+        plan = Plan(gateway, former, fate, name)
+        # As one that another node has sent, it fails here if this node ceases to be the primary.
+        client = Client(application="restore", node="" if gateway.cluster is None else gateway.cluster.node)
+        rows = None
+        while rows is None:
+            with closing(open_session(client)) as session:
+                rows = _attempt(
+                    session, former, plan, name, partial(_load, session, place, sources, former, name)
+                )
+    time_us = max([restored.time_us, *(one.time_us for one in groups.values())])
+    return RestoredTable(shown(name), rows, datetime_of(time_us), plan.notices)
+
+
+def _restore_groups(
+    gateway: Gateway, place: ScratchPlace, timeline: Timeline, target: Target
+) -> dict[GroupOutline, Restored]:
+    """All of them: any may have decided a commit that the table's groups have only prepared."""
+    time_us = target.time_us or just_before(timeline, (target.position or 0) + 1).time_us or 0
+    for one in gateway.shared(Companions):
+        if one.reached_us() < time_us:
+            one.flush()
+    archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
+    outlines = outlines_from(timeline, time_us)
+    return archive.restore_groups(place.path, time_us, outlines, place.threads, place.memory_limit)
+
+
+def _former(
+    place: ScratchPlace, groups: Iterable[GroupOutline], name: Name
+) -> tuple[FormerTable, list[Path]]:
+    """The table, and the restored databases that together have each of its rows once."""
+    with place.opened() as past:
+        table = _find(past, name)
+        one = past.catalog.grouped.get(table.key)
+        if one is None:
+            return FormerTable.of(past, table, past), [place.path]
+        if one.change is not None or table.key in past.catalog.resharding.closed:
+            raise OperationalError(
+                f'table "{shown(name)}" was being altered or resharded at that point in time',
+                sqlstate="55000",
+                hint="Choose a slightly earlier or later one.",
             )
-            with loading(gateway, past, former, place.folder) as load:
-                rows = None
-                while rows is None:
-                    with closing(open_session(client)) as session:
-                        rows = _attempt(session, former, plan, name, load)
-    return RestoredTable(shown(name), rows, datetime_of(restored.time_us), plan.notices)
+        paths = {group.name.lower(): group_in(place.folder, group) for group in groups}
+        sources = [paths[group.lower()] for group in sorted(set(one.groups))]
+        with place.opened(sources[0]) as source:
+            return FormerTable.of(past, table, source), sources[: 1 if table.is_reference else None]
 
 
 def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
@@ -118,12 +161,7 @@ def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
 
 
 def _find(past: Gateway, table: Name) -> Table:
-    if folded(table) in past.catalog.grouped:
-        raise NotSupportedError(
-            f'RESTORE TABLE is not supported for distributed table "{shown(table)}"',
-            hint="Use `duckraft restore` to restore the whole database to another location.",
-        )
-    found = past.catalog.table(*table)
+    found = past.catalog.listed_table(*table)
     if found is None:
         raise ProgrammingError(
             f'table "{shown(table)}" did not exist at that point in time',
@@ -133,13 +171,19 @@ def _find(past: Gateway, table: Name) -> Table:
     return found
 
 
-def _attempt(session: OwnSession, former: FormerTable, plan: Plan, name: Name, load: Load) -> int | None:
+def _attempt(
+    session: OwnSession, former: FormerTable, plan: Plan, name: Name, load: Callable[[], int]
+) -> int | None:
     """One transaction: the number of rows; None if it has failed for an addition, which the plan has no more."""
     with interruption.woken_by_stop(session.cancel):
         session.execute("BEGIN")
+        if session.context.gateway.groups is not None:
+            sessions_of(session.context).adopted = session.context.connections.transactions.current
         for sql in plan.statements:
             _define(session, sql)
-        rows = _load(session, load, name)
+        if folded(name) in session.context.gateway.catalog.grouped:
+            _shape_in_groups(session, former, plan, name)
+        rows = load()
         for addition in plan.additions:
             try:
                 session.execute(addition.sql).close()
@@ -168,9 +212,33 @@ def _define(session: OwnSession, sql: str) -> None:
         raise
 
 
-def _load(session: OwnSession, load: Load, name: Name) -> int:
+def _shape_in_groups(session: OwnSession, former: FormerTable, plan: Plan, name: Name) -> None:
+    """Give an empty distributed table what its groups keep for it, and its former assignment of keys to groups."""
+    gateway, alter = session.context.gateway, f"ALTER TABLE {written(name)}"
+    with gateway.asking(about_rows=False) as connection:
+        made = constraints_of(connection, gateway.catalog.table_of(folded(name)))
+    for one, given in zip(made, former.constraint_names(made), strict=True):
+        if given and given != one.name:
+            _define(
+                session,
+                f"{alter} RENAME CONSTRAINT {quote_identifier(one.listed)} TO {quote_identifier(given)}",
+            )
+    if plan.layout is not None:
+        with changing_definitions(session.context, Statement("GRANT")):
+            now = gateway.catalog.grouped[folded(name)]
+            catalog = gateway.catalog.with_grouped(replace(now, groups=plan.layout.groups))
+            gateway.views.publish(catalog.with_table(replace(now.table, strategy=former.table.strategy)))
+
+
+def _load(
+    session: OwnSession, place: ScratchPlace, sources: Sequence[Path], former: FormerTable, name: Name
+) -> int:
+    def load(source: Path) -> int:
+        with place.opened(source) as past:
+            return load_rows(session.context.gateway, past, former, place.folder, session.execute, name)
+
     try:
-        return load(session.execute, name)
+        return sum(map(load, sources))
     except (DataError, IntegrityError) as error:
         log.warning('the rows of "%s" cannot be restored: %s', shown(name), error.message)
         raise type(error)(
@@ -185,7 +253,7 @@ def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> No
     gateway = context.gateway
     with changing_definitions(context, Statement("GRANT")), gateway.asking(about_rows=False) as connection:
         catalog = gateway.catalog
-        access, made, table = catalog.access, catalog.objects(), catalog.tables[folded(name)]
+        access, made, table = catalog.access, catalog.objects(), catalog.table_of(folded(name))
         for target, rights in plan.rights.items():
             access = rights.given(target, access) if target in made else access
         table = replace(
@@ -194,4 +262,4 @@ def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> No
             replication=former.table.replication,
             is_pinned=former.table.is_pinned,
         )
-        gateway.catalogs.publish(catalog.with_table(table).with_access(access))
+        gateway.views.publish(catalog.with_table(table).with_access(access))

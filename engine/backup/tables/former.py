@@ -58,6 +58,7 @@ class FormerTable:
     """catalog: of its database. constraints: those that DuckDB keeps. sequences: that it draws from, or owns.
 
     foreign_keys: its own, each as what stands behind ADD. referring: the statements that make those of other tables.
+    stored: the table as a database with its rows has it, which for a distributed one is a group.
     """
 
     catalog: Catalog
@@ -67,21 +68,24 @@ class FormerTable:
     foreign_keys: list[str]
     referring: list[Definition]
     triggers: list[Trigger]
+    stored: Table
 
     @classmethod
-    def of(cls, past: Gateway, table: Table) -> FormerTable:
-        """A table of a restored database. Raises errors.Error."""
-        catalog = past.catalog
+    def of(cls, past: Gateway, table: Table, source: Gateway) -> FormerTable:
+        """A table of a restored database. source: that database, or a group with the table. Raises errors.Error."""
+        catalog, stored = past.catalog, source.catalog.tables[table.key]
         drawn = drawn_by(past, [table])
         owned = [one for one in catalog.sequences if one.owner == table.key and one not in drawn]
+        with source.asking() as connection:
+            blueprint = replace(blueprint_of(connection, stored), table=table)
+            constraints = constraints_of(connection, stored)
         with past.asking() as connection:
-            blueprint, constraints = blueprint_of(connection, table), constraints_of(connection, table)
             sequences = [_sequence(connection, one) for one in (*drawn, *owned)]
         own: list[str] = []
         referring: list[Definition] = []
         children = {
             (one.key, key.name)
-            for one in catalog.ready_tables()
+            for one in catalog.listed_tables()
             for key in one.foreign_keys
             if key.parent_key == table.key
         }
@@ -98,7 +102,7 @@ class FormerTable:
             ):
                 referring.append(one)
         triggers = [one for one in triggers_of(catalog) if one.table[1:] == table.key]
-        return cls(catalog, blueprint, constraints, sequences, own, referring, triggers)
+        return cls(catalog, blueprint, constraints, sequences, own, referring, triggers, stored)
 
     @property
     def table(self) -> Table:
@@ -110,10 +114,10 @@ class FormerTable:
         """Those with values of their own."""
         return [column for column in self.table.columns if column.name not in self.blueprint.generated]
 
-    @property
-    def rows_sql(self) -> str:
-        """A query for these columns of all rows, in the restored database."""
-        table, listed = self.table, ", ".join(quote_identifier(column.name) for column in self.columns)
+    def rows_sql(self, source: Gateway) -> str:
+        """A query for these columns of all rows that a restored database or group has."""
+        table = source.catalog.tables[self.table.key]
+        listed = ", ".join(quote_identifier(column.name) for column in self.columns)
         return " UNION ALL ".join(
             f"SELECT {listed} FROM {table_on(home, table.schema, table.name)}" for home in table.homes
         )
@@ -123,7 +127,7 @@ class FormerTable:
     ) -> list[str]:
         """What makes it, empty, without foreign keys and triggers.
 
-        sequences: by the key of each of its own, the one to draw from instead. placed: an ON clause, or nothing.
+        sequences: by the key of each of its own, the one to draw from instead. placed: its sharding clauses.
         index_name: gives the name that one of its indexes is to have.
         """
         table = self.table
@@ -133,7 +137,7 @@ class FormerTable:
             key = kept.get(index.lower())  # Its condition is kept in parentheses.
             condition = f" WHERE {key.condition[1:-1]}" if key is not None and key.condition else ""
             indexes.append((index_name(index), is_unique or key is not None, keys + condition, comment))
-        columns_sql = f"{self._columns_sql(sequences)} {table.strategy.clause()} {placed}"
+        columns_sql = f"{self._columns_sql(sequences)} {placed}"
         renamed = replace(table, name=name[1])
         blueprint = replace(self.blueprint, table=renamed, columns_sql=columns_sql, indexes=tuple(indexes))
         return blueprint.statements(f"{HOME}.{quote_identifier(name[0])}")
@@ -157,7 +161,7 @@ class FormerTable:
     def constraint_names(self, made: list[Constraint]) -> list[str]:
         """The names that users gave, for the same constraints in the order that a new table has them in."""
         given: dict[str, list[str]] = {}
-        for one, name in zip(self.constraints, self.table.constraint_names, strict=False):
+        for one, name in zip(self.constraints, self.stored.constraint_names, strict=False):
             given.setdefault(one.text, []).append(name)
         return [given[one.text].pop(0) if given.get(one.text) else "" for one in made]
 

@@ -11,11 +11,14 @@ from collections.abc import Callable
 from itertools import chain, count
 
 from ...access.roles import RELATION, Object
+from ...catalog.model import GroupedTable
 from ...catalog.triggers import TRIGGER
 from ...errors import Notice, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...shards.definitions import owners_of_index
+from ...shards.elsewhere import index_names
+from ...system_tables.grouped import clause_of, groups_of
 from ...types import quote_identifier
 from .fate import Fate, Rights
 from .former import FormerSequence, FormerTable, Name, folded, shown, written
@@ -48,12 +51,13 @@ class Plan:
         self.additions: list[Addition] = []
         self.rights: dict[Object, Rights] = {}
         self.notices: list[Notice] = []
+        self.layout: GroupedTable | None = None
+        """Which group had which keys, if all of them still exist. No clause can say that."""
 
         self._need_schema(name[0])
         own = [(one, self._make_sequence(one)) for one in former.sequences if not self._is_shared(one)]
         renamed = {one.kept.key: new for one, new in own if folded(new) != one.kept.key}
-        placed = "" if gateway.groups is None else "ON ALL NODES"
-        self.statements += former.statements(name, renamed, placed, self._index_name)
+        self.statements += former.statements(name, renamed, self._sharding(), self._index_name)
         for one, new in own:
             if one.kept.owner == former.table.key or folded(new) != one.kept.key:
                 identity = f" GENERATED {one.kept.identity}" if one.kept.identity else ""
@@ -61,6 +65,29 @@ class Plan:
         self._give_rights()
         self._add_keys()
         self._add_triggers()
+
+    def _sharding(self) -> str:
+        """The clauses that shard and place the table."""
+        former, known = self._former, self._gateway.groups
+        one = former.catalog.grouped.get(former.table.key)
+        if one is None:
+            return former.table.strategy.clause() + " ON ALL NODES" * (known is not None)
+        names = () if known is None else known.names()
+        groups = [group for group in groups_of(one) if group in names]
+        if groups == groups_of(one):
+            self.layout = one
+        else:
+            place = ", ".join(groups) or "all nodes"
+            self.notices.append(
+                _warning(f"the table is stored on {place}: some of its groups no longer exist")
+            )
+        clause = clause_of(one).rpartition(" ON GROUPS (")[0]
+        if clause != former.table.strategy.clause():
+            clause += f" SHARDS {len(former.stored.placements) * max(len(groups), 1)}"
+        if former.stored.replication:
+            clause += f" REPLICATION {former.stored.replication}"
+        placed = f"ON GROUPS ({', '.join(map(quote_identifier, groups))})" if groups else "ON ALL NODES"
+        return f"{clause} {placed}"
 
     def _need_schema(self, schema: str) -> None:
         target: Object = ("SCHEMA", "main", schema.lower())
@@ -95,7 +122,11 @@ class Plan:
         with self._gateway.asking(about_rows=False) as connection:
 
             def is_used(name: str) -> bool:
-                return bool(owners_of_index(connection, self._gateway.catalog, (self._name[0], name)))
+                catalog, schema = self._gateway.catalog, self._name[0]
+                return bool(owners_of_index(connection, catalog, (schema, name))) or any(
+                    key[0] == schema.lower() and name.lower() in index_names(one.made_by)
+                    for key, one in catalog.grouped.items()
+                )
 
             name = self._free(index, is_used) if self._is_copy or is_used(index) else index
         self._taken.add(folded((self._name[0], name)))
@@ -131,7 +162,7 @@ class Plan:
         for clause in self._former.foreign_keys:
             self._add(Addition("a foreign key", f"ALTER TABLE {written(self._name)} ADD {clause}"))
         for one in () if self._is_copy else self._former.referring:
-            if self._gateway.catalog.table(one.schema, one.name) is not None:
+            if self._gateway.catalog.listed_table(one.schema, one.name) is not None:
                 what = f'a foreign key of "{shown((one.schema, one.name))}"'
                 self.notices.append(Addition(what, one.sql).left_out("other tables are not modified"))
 

@@ -7,8 +7,8 @@ else by way of a DuckDB file.
 from __future__ import annotations
 
 import uuid
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -25,38 +25,39 @@ from ...types import Parameters, quote_identifier, quote_string
 from .former import FormerTable, Name, written
 
 Execute = Callable[[str, Parameters, pa.RecordBatchReader | None], Result]
-Load = Callable[[Execute, Name], int]
-"""Inserts all rows into a table, and tells how many they are."""
 
 
-@contextmanager
-def loading(running: Gateway, past: Gateway, former: FormerTable, folder: Path) -> Iterator[Load]:
-    """What loads the rows, as often as it is called inside. folder: for a file. Raises errors.Error."""
+def load_rows(
+    running: Gateway, past: Gateway, former: FormerTable, folder: Path, execute: Execute, table: Name
+) -> int:
+    """Insert the rows that a restored database or group has; how many. folder: for a file. Raises errors.Error."""
+    name = f"restored_{uuid.uuid4().hex}"
+    file, query = quote_string(str(folder / f"{name}.duckdb")), former.rows_sql(past)
     with past.asking() as source:
         settings.settle(source)
         if arrow_moves(former.columns):
-            yield partial(_as_arrow, source, former)
-            return
-        name, file = f"restored_{uuid.uuid4().hex}", quote_string(str(folder / "rows.duckdb"))
+            return _as_arrow(source, query, execute, _insert(former, table, quote_identifier(HANDED_IN)))
         with interruption.woken_by_stop(partial(duck.interrupt, source)):
             duck.execute(source, f"ATTACH {file} AS {name} (STORAGE_VERSION '{duck.STORAGE_VERSION}')")
-            duck.execute(source, f"CREATE TABLE {name}.r AS {former.rows_sql}")
+            duck.execute(source, f"CREATE TABLE {name}.r AS {query}")
             duck.execute(source, f"DETACH {name}")
     with running.asking(about_rows=False) as connection:
         duck.execute(connection, f"ATTACH {file} AS {name} (READ_ONLY)")
         try:
-            yield lambda execute, table: execute(_insert(former, table, f"{name}.r"), None, None).rowcount
+            return execute(_insert(former, table, f"{name}.r"), None, None).rowcount
         finally:
             duck.clean_up(connection, f"DETACH {name}")
+            (folder / f"{name}.duckdb").unlink()
 
 
-def _as_arrow(source: duck.Connection, former: FormerTable, execute: Execute, table: Name) -> int:
-    with closing(duck.arrow_stream(source, former.rows_sql, None, BATCH_ROWS)) as batches:
+def _as_arrow(source: duck.Connection, query: str, execute: Execute, insert: str) -> int:
+    with closing(duck.arrow_stream(source, query, None, BATCH_ROWS)) as batches:
         first = next(batches, None)
         if first is None:
             return 0
-        rows = pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))
-        return execute(_insert(former, table, quote_identifier(HANDED_IN)), None, rows).rowcount
+        return execute(
+            insert, None, pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))
+        ).rowcount
 
 
 def _insert(former: FormerTable, table: Name, source: str) -> str:

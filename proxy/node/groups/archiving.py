@@ -107,6 +107,9 @@ class GroupArchiving:
     def back_up(self, *, is_whole: bool) -> None:
         """The home cluster sees to the others."""
 
+    def flush(self) -> None:
+        """Likewise."""
+
     def statuses(self, own: Status) -> Mapping[str, Status]:  # noqa: ARG002
         """And tells of them."""
         return {}
