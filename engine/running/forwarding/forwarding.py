@@ -203,7 +203,7 @@ def _run_on_primary(
     is_alone = context.connections.transactions.explicit is None
     if context.at_primary.has_lost_locks and statement.kind is not StatementKind.TRANSACTION:
         context.at_primary.check()
-    if statement.written == REQUEST and not cluster.is_primary_still(TURN_S):
+    if statement.written == REQUEST and not is_alone and not cluster.is_primary_still(TURN_S):
         # A commit with an unknown outcome has released its locks, so a constraint check could miss its rows.
         raise transaction_lost()
     if _READS_NOTHING.match(statement.written) is None:

@@ -287,11 +287,12 @@ def test_show_transactions_tells_who_does_what(database: Database, session: Sess
         "idle",
         "serializable",
         False,
-        1,
+        0 if database.catalog.grouped else 1,  # A group lists its own part.
         None,
         [],
         "UPDATE accounts SET balance = 0 WHERE id = 1",
     )
+    assert rows(session, "SELECT sum(len(shards)) FROM duckraft.transactions") == [(1,)]
     listed = rows(session, f"SHOW TRANSACTIONS WHERE session = '{other.name}'")
     assert [row[1:4] for row in listed] == [(other.name, "idle", "serializable")]
     other.execute("ROLLBACK")

@@ -117,10 +117,13 @@ def test_waiting_ends_with_its_time_and_leaves_no_lock(
     database: Database, session: Session, setting: str, sqlstate: str, wanted: str
 ) -> None:
     holder = begun(database, CHANGE.format(1))
+    owners = "SELECT DISTINCT session FROM duckraft.locks ORDER BY 1"
+    before = rows(session, owners)
+    assert (holder.name,) in before
     session.execute(f"SET {setting} = '30ms'")
     assert error_of(session, wanted).sqlstate == sqlstate
     session.execute(f"RESET {setting}")
-    assert {owner for (owner,) in rows(session, "SELECT session FROM duckraft.locks")} == {holder.name}
+    assert rows(session, owners) == before
     holder.execute("COMMIT")
     session.execute(wanted)
 

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
+from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.groups.steps import HOME
 from duckraft.engine.running.distributed.connections.sessions import sessions_of
 from duckraft.engine.running.distributed.transactions import committing
 from duckraft.engine.session import Session
+from tests.engine.coordination.patience import until
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.distributed.bank import GROUPS, add, balances, transfer
 
@@ -190,6 +194,28 @@ def test_ddl_can_be_prepared(bank: Database) -> None:
         assert settle(session) == 0
         session.execute(f"{verb} PREPARED 'x'")
     assert error_of(session, "INSERT INTO accounts VALUES ('w', 1, 0)").sqlstate == "23505"
+
+
+def test_only_its_owner_ends_a_prepared_transaction_and_only_as_a_whole(bank: Database) -> None:
+    ada, bob = (bank.session(Client(name, "postgres", identity=name)) for name in ("ada", "bob"))
+    prepare(ada, "x", "till e")
+    (part,) = bank.gateway.transactions.prepared.names
+    assert error_of(bob, "COMMIT PREPARED 'x'").sqlstate == "42501"
+    assert error_of(ada, f"ROLLBACK PREPARED '{part}'").sqlstate == "42501"
+    ada.execute("COMMIT PREPARED 'x'")
+    assert balances(ada) == (101, 101, 100)
+
+
+@pytest.mark.slow
+def test_ddl_that_waits_for_a_prepared_transaction_does_not_block_its_commit(bank: Database) -> None:
+    session, east = bank.session(), bank.gateway.groups.databases["east"]
+    prepare(session, "x", "e w")
+    with ThreadPoolExecutor(1) as pool:
+        ddl = pool.submit(bank.session().execute, "ALTER TABLE accounts ADD COLUMN x INT")
+        until(lambda: any(not one.granted for one in east.gateway.transactions.locks.snapshot()))
+        session.execute("COMMIT PREPARED 'x'")
+        ddl.result()
+    assert balances(session) == (100, 101, 101)
 
 
 SHUFFLED = "SELECT sum(a.balance) FROM accounts a JOIN accounts b ON a.id = 3 - b.id"
