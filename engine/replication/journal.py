@@ -146,12 +146,10 @@ class Journal:
     def append(self, record: Record) -> int:
         """Put a record into the log; its index. Raises NotPrimaryError.
 
-        Loads wait here until others are committed, so that these never have much before them, and for replicas that
-        fall behind.
+        Loads wait here for lagging replicas and for earlier records, so that no commit queues behind much.
         Whoever appends a COMMIT or a CATALOG must `wait` for it, then apply it and say `applied`.
         """
         placed: list[Entry] = []
-
         # No term is opened while a transaction of an earlier one can still get here (`replica.py`).
         term = self._open_term
 

@@ -268,7 +268,11 @@ def _settle_moment(context: Context, statement: Statement) -> None:
     is_held = context.group_sessions is not None and context.group_sessions.holds_snapshot
     if not (is_held or transaction.isolation is Isolation.REPEATABLE_READ) or _sees_nothing(statement):
         return
-    if is_held or (gateway.catalog.grouped and gateway.groups is not None and not context.client.node):
+    if is_held:
+        from .distributed.routing import release_snapshot_for  # Late: few databases have groups.
+
+        release_snapshot_for(context, statement)
+    elif gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
         from .distributed.transactions.ending import before_statement
 
         before_statement(context, transaction, statement)

@@ -15,6 +15,7 @@ from ...sql.explain import parse_explain
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import parse_copy, parse_insert
 from ...sql.several import restarts_identity
+from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ..dml.columns import described_columns
 from ..dml.drawn_values import LONGEST_TEXT, drawing_keys, left_to_sequences
@@ -29,7 +30,6 @@ from .remote import attach
 from .transactions import ending
 
 if TYPE_CHECKING:
-    from ...sql.statement import Statement
     from ..context import Context
 
 _READS = EXPLAINS | {
@@ -54,6 +54,12 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
     return bool(footprint.distributed) and (
         can_coordinate(context, statement, footprint) or is_fed(context, statement, footprint)
     )
+
+
+def release_snapshot_for(context: Context, statement: Statement) -> None:
+    """End a HOLD SNAPSHOT everywhere before a write, whichever node runs that. Raises errors.Error."""
+    if statement.kind in DEFINITIONS or footprint_of(context, statement) is not None:
+        ending.transact(context, Statement("HOLD SNAPSHOT OFF"))
 
 
 def can_coordinate(context: Context, statement: Statement, footprint: Footprint) -> bool:

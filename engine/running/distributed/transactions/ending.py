@@ -30,11 +30,9 @@ from ....sql.transaction import (
 )
 from ....storage import interruption
 from ....transactions.transaction import State
-from ...forwarding.destination import DEFINITIONS
 from ...transactions import may_end, snapshot_under_locks
 from ..connections.home import transact_at_home
 from ..connections.sessions import sessions_of
-from ..footprint import footprint_of
 from .beside import tables_at_home
 from .committing import commit_groups, end_prepared_groups, prepare_groups
 from .moments import hold_snapshot, left_out, settle_moment
@@ -144,11 +142,7 @@ def _check_name(name: str) -> None:
 
 
 def before_statement(context: Context, transaction: Transaction, statement: Statement) -> None:
-    """A statement of a transaction on a snapshot is about to run, wherever. Raises errors.Error."""
-    if transaction.isolation.sees_anew:
-        if statement.kind in DEFINITIONS or footprint_of(context, statement) is not None:
-            transact(context, Statement("HOLD SNAPSHOT OFF"))
-        return
+    """A statement of a REPEATABLE READ transaction is about to run, wherever. Raises errors.Error."""
     if transaction.left_out is None:
         settle_moment(context, transaction)
     if HOME in (transaction.left_out or ()) and tables_at_home(context, statement.text):
