@@ -5,13 +5,12 @@
     @pytest.mark.internals                         # only embedded, on a database of its own
 
 The tests of a file share one database for each configuration (`deployment.py`). All embedded cases and a
-fixed sample of the others are in the quick tier. Known failures are listed in `expected_failures.toml`.
+fixed sample of the others are in the quick tier.
 """
 
 from __future__ import annotations
 
 import zlib
-from collections import Counter
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, closing
 
@@ -22,7 +21,6 @@ from duckraft.engine.running.distributed.definitions import tables
 from duckraft.engine.session import Session
 
 from .deployment import Configuration, Deployment, Fill
-from .expected_failures import kind_of
 from .groups import groups_for_every_table
 
 SAMPLE = 20
@@ -58,8 +56,6 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     if zlib.crc32(item.nodeid.encode()) % SAMPLE:
         item.add_marker("slow")
     item.add_marker("timed")
-    if configuration is Configuration.DISTRIBUTED and (kind := kind_of(item.nodeid)) is not None:
-        item.add_marker(pytest.mark.xfail(reason=kind.name, strict=kind.strict, run=kind.run))
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -74,16 +70,6 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     report = yield
     item.stash[_HAS_FAILED] = report.failed
     return report
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    kinds = Counter(
-        report.wasxfail.removeprefix("[NOTRUN] ") for report in terminalreporter.stats.get("xfailed", ())
-    )
-    if kinds and config.getoption("--configuration") is not None:
-        terminalreporter.section("expected failures by kind")
-        for kind, count in kinds.most_common():
-            terminalreporter.line(f"{count:5} {kind}")
 
 
 @pytest.fixture(scope="session", autouse=True)
