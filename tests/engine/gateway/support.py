@@ -65,13 +65,13 @@ def tables_on_shards(database: Database) -> set[str]:
     return names - {_DECISIONS}
 
 
-def fail_once(patch: pytest.MonkeyPatch, method: str, number: int) -> None:
-    """Have the logs' call of this number, counted from 0, of `append` or `sync` find the disk full."""
+def fail_once(patch: pytest.MonkeyPatch, method: str) -> None:
+    """Have the WAL's next call of `append` or `sync` find the disk full."""
     original = getattr(SegmentedLog, method)
     calls = count()
 
     def failing(*arguments: Any, **named: Any) -> Any:
-        if next(calls) == number:
+        if next(calls) == 0:
             raise OperationalError("disk full", sqlstate="53100")
         return original(*arguments, **named)
 

@@ -24,12 +24,9 @@ def session(tmp_path: Path) -> Iterator[Session]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [0, 1, 2])
-def test_a_log_that_takes_no_more_changes_nothing(
-    session: Session, monkeypatch: pytest.MonkeyPatch, number: int
-) -> None:
+def test_a_log_that_takes_no_more_changes_nothing(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
-        fail_once(patch, "append", number)
+        fail_once(patch, "append")
         error = error_of(session, "UPDATE t SET v = 1")
     assert (error.sqlstate, error.outcome_known) == ("53100", True)
     assert rows(session, "SELECT sum(v) FROM t") == [(0,)]
@@ -40,7 +37,7 @@ def test_a_decision_that_may_not_have_reached_the_disk_says_that_the_outcome_is_
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
-        fail_once(patch, "sync", 2)  # Behind those of the two shards that only prepare.
+        fail_once(patch, "sync")
         error = error_of(session, "UPDATE t SET v = 1")
     assert (error.sqlstate, error.outcome_known, error.retryable) == ("40003", False, False)
     assert error.message.endswith("disk full")

@@ -6,6 +6,7 @@ import shutil
 from itertools import count
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -36,15 +37,14 @@ def total(session: Session) -> list[tuple[Any, ...]]:
     return rows(session, "SELECT count(*), min(v), max(v) FROM t")
 
 
-@pytest.mark.parametrize("number", [0, 1])
 def test_a_failure_before_the_decision_leaves_all_as_it_was(
-    path: Path, monkeypatch: pytest.MonkeyPatch, number: int
+    path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Database.open(path) as database:
         session = database.session()
         before = database.catalog
         with monkeypatch.context() as patch:
-            fail_once(patch, "append", number)
+            fail_once(patch, "append")
             error = error_of(session, "ALTER TABLE t ALTER v TYPE INT USING v + 1")
         assert error.message.endswith("disk full")
         assert error.outcome_known
@@ -59,7 +59,7 @@ def test_a_change_of_which_nobody_knows_whether_it_was_decided_is_made_once(
     with Database.open(path) as database:
         session = database.session()
         with monkeypatch.context() as patch:
-            fail_once(patch, "sync", 1)  # Behind that of the shard that only prepares.
+            fail_once(patch, "sync")
             error = error_of(session, "ALTER TABLE t ALTER v TYPE INT USING v + 1")
         assert (error.sqlstate, error.outcome_known) == ("40003", False)
     for _ in range(2):
@@ -136,7 +136,8 @@ def test_a_change_that_is_decided_and_cannot_be_shown_is_there_after_reopening(
     with Database.open(path) as database:
         session = database.session()
         with monkeypatch.context() as patch:
-            fail_once(patch, "append", 2)  # Behind the PREPARE of one shard and the COMMIT of the other.
+            cache = database.gateway.transactions.stores[1].memtable.cache
+            patch.setattr(cache, "changing", Mock(side_effect=OperationalError("out of memory")))
             error = error_of(session, "ALTER TABLE t ADD COLUMN w INT DEFAULT 3")
         assert "is committed" in error.message
     for _ in range(2):
