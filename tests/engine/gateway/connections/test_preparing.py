@@ -14,7 +14,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.session import Session
-from duckraft.engine.storage.log import EntryKind, SegmentedLog
+from duckraft.engine.transactions.commit import CommitPipeline
 
 pytestmark = pytest.mark.slow
 
@@ -207,19 +207,17 @@ def test_it_is_listed_and_cannot_be_killed(database: Database, session: Session)
     assert database.gateway.transactions.outcomes["committed"] > 0
 
 
+def refusing(*_: Any) -> None:
+    """Fails a commit just before it is logged, also in memory."""
+    raise OperationalError("no space is left", sqlstate="53100")
+
+
 def test_a_commit_that_fails_leaves_it_prepared(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     prepare(session, "UPDATE t SET v = 1")
-    append = SegmentedLog.append
-
-    def refusing(log: SegmentedLog, wanted: EntryKind, transaction: str, body: Any) -> int:
-        if wanted is EntryKind.COMMIT:
-            raise OperationalError("no space is left", sqlstate="53100")
-        return append(log, wanted, transaction, body)
-
     with monkeypatch.context() as full:
-        full.setattr(SegmentedLog, "append", refusing)
+        full.setattr(CommitPipeline, "_admit", refusing)
         assert state_of(session, "COMMIT PREPARED 'one'") == "53100"
     assert rows(session) == AS_BEFORE
     assert state_of(other, "UPDATE t SET v = 5 WHERE id = 3") == "55P03"
@@ -233,11 +231,8 @@ def test_one_that_could_not_be_written_is_rolled_back(
     session.execute("BEGIN")
     session.execute("UPDATE t SET v = 1")
 
-    def refusing(*_: Any) -> int:
-        raise OperationalError("no space is left", sqlstate="53100")
-
     with monkeypatch.context() as full:
-        full.setattr(SegmentedLog, "append", refusing)
+        full.setattr(CommitPipeline, "_admit", refusing)
         assert state_of(session, "PREPARE TRANSACTION 'one'") == "53100"
     assert session.transaction_state == "none"
     other.execute("UPDATE t SET v = 0")
