@@ -60,7 +60,6 @@ BEYOND_ONE_MODULE = {
     "tests/engine/storage/test_log_crashes.py",
     "tests/engine/test_upgrade.py",
     "tests/engine/transactions/test_crashes.py",
-    "tests/engine/transactions/test_power_cuts.py",
     "tests/fuzz/test_fuzz.py",
     "tests/proxy/client/test_exact_values.py",
     "tests/proxy/lines/test_protocol_page.py",
