@@ -242,7 +242,7 @@ def _explain_change(
 
     values = values_of_change(verb, routes, node_of, costs, changed)
     lines = explain_change(verb, routes, node_of, costs, changed)
-    if routes and not groups:
+    if routes and not groups and verb in ("INSERT", "UPDATE", "DELETE"):
         _add_path(context, statement.text, lines, values)
     return told(lines, values, parts)
 
