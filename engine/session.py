@@ -365,11 +365,12 @@ class Session:
 
         Raises errors.Error if the client may not run it.
         """
+        version = self.context.gateway.catalog.version
         if self.client.protocol != EMBEDDED:
             permission.check(self.context, Statement(sql))
         from .running.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
 
-        return find_lookup(self.context, sql)
+        return find_lookup(self.context, sql, version)
 
     def look_up(self, lookup: Lookup, sql: str, parameters: list[Any]) -> list[Row] | None:
         """The rows of a lookup, counted as a statement, if they are in memory; else None. Never blocks."""

@@ -92,10 +92,10 @@ class GroupSessions:
 
     @property
     def holds_snapshot(self) -> bool:
-        """Whether the user's HOLD SNAPSHOT is in effect, at READ COMMITTED."""
+        """Whether several queries share a snapshot, as after HOLD SNAPSHOT, at READ COMMITTED."""
         return (
             self.snapshot_of is not None
-            and self.snapshot_of is self._context.connections.transactions.explicit
+            and self.snapshot_of is self._context.connections.transactions.current
         )
 
     def open(self, group: str) -> PrimarySession:

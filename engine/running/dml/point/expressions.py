@@ -10,6 +10,7 @@ import operator
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
 from sqlglot import exp
@@ -19,10 +20,10 @@ from ....planner.parsing import DIALECT
 from ....sql.fingerprint import literal_value
 from ....sql.names import folded
 from ....types import Row
-from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, type_name
+from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, decimal_size, type_name
 
 Arguments = Sequence[Any]
-"""The parameters of a statement, the values of its literals, and last the start of its transaction."""
+"""The parameters of a statement, the values of its literals, and last its time."""
 Evaluate = Callable[[Arguments, Row], Any]
 
 FUNCTIONS = frozenset({"+", "-", "*", "now", "get_current_timestamp", "length", "unnest"})
@@ -151,7 +152,12 @@ class Compiler:
             ):  # sqlglot and DuckDB group `a = b IS NULL` differently.
                 raise self._unsupported(node)
         terms = [self._term(node) for node in nodes]
-        return [self._cast(term, _common_type(terms)) for term in terms]
+        return [self._operand(term, _common_type(terms)) for term in terms]
+
+    def _operand(self, term: Term, kind: str) -> Term:
+        if term.type is None and kind.startswith("DECIMAL"):
+            term = _unary(partial(_within_scale, decimal_size(kind)[1]), term, None)
+        return self._cast(term, kind)
 
     def _boolean(self, node: exp.Expr) -> Term:
         if (term := self._term(node)).type != "BOOLEAN":
@@ -206,7 +212,7 @@ class Compiler:
         function = functions.get(type(node))
         if function is None or cast is None or not (is_decimal or kind in (*SIGNED, "DOUBLE")):
             raise self._unsupported(node)
-        terms = [self._cast(term if term.type else _unary(_number, term, None), kind) for term in terms]
+        terms = [self._operand(term if term.type else _unary(_number, term, None), kind) for term in terms]
         return _binary(lambda left, right: cast(function(left, right)), terms, kind)
 
 
@@ -221,6 +227,12 @@ def _number(value: Any) -> Any:
     return value
 
 
+def _within_scale(scale: int, value: Any) -> Any:
+    if type(value) is Decimal and value.is_finite() and -int(value.as_tuple().exponent) > scale:
+        raise UnsupportedError("an operand raises the scale, at which another may overflow")
+    return value
+
+
 def _common_type(terms: Sequence[Term]) -> str:
     """A type in which operands have the result that DuckDB gets, if they fit it."""
     kinds = {term.type for term in terms if term.type}
@@ -228,7 +240,9 @@ def _common_type(terms: Sequence[Term]) -> str:
     if kinds and not others:
         return max(kinds, key=SIGNED.index)
     if others and all(kind.startswith("DECIMAL") for kind in others):
-        return next(term.type for term in terms if term.type and term.type in others)
+        # DuckDB takes the largest scale, and may not add to the largest width.
+        widths, scales = zip(*map(decimal_size, others), strict=True)
+        return f"DECIMAL({max(widths)},{max(scales)})"
     if len(kinds) != 1 or "JSON" in kinds:
         raise UnsupportedError("the types of two operands differ, or are unknown")
     return kinds.pop()

@@ -43,7 +43,8 @@ class Lookup:
             or context.own_settings.get(FAST_PATH, "on") != "on"
         ):
             return None
-        if gateway.cluster is not None and not context.reads.is_met(gateway.cluster):
+        is_current = gateway.cluster is None or context.reads.is_met(gateway.cluster)
+        if not is_current or not gateway.transactions.gate.quiet:
             return None
         try:
             arguments = [*parameters, time.time()]
@@ -57,9 +58,9 @@ class Lookup:
         return [] if row is None else [tuple([row[at] for at in plan.output])]
 
 
-def find_lookup(context: Context, sql: str) -> Lookup | None:
-    """The lookup that a query is, which DuckDB has run. Raises errors.Error."""
-    version, found = context.gateway.catalog.version, lately(sql)
+def find_lookup(context: Context, sql: str, version: int) -> Lookup | None:
+    """A query that DuckDB has run, as a lookup. version: of the catalog that permitted it. Raises errors.Error."""
+    found = lately(sql)
     plan = found and context.gateway.shared(PointPlans).find(*found)
     if not found or not plan or plan.verb != "SELECT" or plan.filters or plan.is_zoned:
         return None

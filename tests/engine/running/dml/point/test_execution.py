@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from unittest.mock import patch
 
 import pytest
@@ -118,7 +119,7 @@ def test_no_update_is_lost_between_the_two_paths(database, warm):
     [
         (READ, "row cache"),
         (INSERT, "write set"),
-        (ADD.replace("n + ?", "abs(n)"), "DuckDB (only DuckDB can evaluate ABS(n))"),
+        (ADD.replace("n + ?", "abs(n)"), "DuckDB (only DuckDB can evaluate abs())"),
         (ADD.replace("n = n + ?", "id = 2"), "DuckDB (it changes the primary key)"),
     ],
 )
@@ -147,3 +148,19 @@ def test_a_serial_key_is_not_drawn_again_after_a_crash(tmp_path):
         shutil.copytree(tmp_path / "data", tmp_path / "crashed")
     with Database.open(tmp_path / "crashed") as database:
         assert database.session().execute(insert).fetchone() > max(drawn)
+
+
+@pytest.mark.parametrize(
+    "check", ["a - b >= 0", "a - 1.00000000 >= 0", "coalesce(c, d) > 0", "c > d", "strlen(s) < 2"]
+)
+def test_a_check_is_decided_as_in_duckdb(session, check):
+    columns = "a DECIMAL(18, 2), b DECIMAL(18, 8), c DECIMAL(38, 0), d DECIMAL(38, 30), s VARCHAR"
+    counts = []
+    for mode in ("off", "on"):
+        session.execute(f"SET fast_path = {mode}")
+        session.execute(f"CREATE OR REPLACE TABLE u (k INT PRIMARY KEY, {columns}, CHECK ({check}))")
+        for row in ([1, 5, "e"], [2, 2 * 10**10, "é"]):
+            with suppress(Error):
+                session.execute("INSERT INTO u VALUES ($1, $2, 1, $2, 1, $3)", row)
+        counts.append(session.execute("SELECT count(*) FROM u").fetchall())
+    assert counts[0] == counts[1] != [(0,)]
