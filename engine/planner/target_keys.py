@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from sqlglot import exp
 
+from ..sql.lexer import significant
 from .analysis import Analysis, TableRef, conjuncts, source_count
 from .conditions import has_column, is_ranked
 
@@ -29,6 +30,8 @@ def equated_columns(analysis: Analysis, target: TableRef, ref: TableRef) -> Iter
         or ref.name.lower() == target.name.lower()
     ):
         return
+    if isinstance(root, exp.Merge) or ref.node.find_ancestor(exp.Returning):
+        return  # These see keys that the target does not have yet.
     if scope is root:
         is_plain = not any(one.side or one.kind or one.method for one in root.find_all(exp.Join))
     else:
@@ -49,6 +52,8 @@ def equated_columns(analysis: Analysis, target: TableRef, ref: TableRef) -> Iter
 
 def member_column(analysis: Analysis, target: TableRef, start: int, end: int) -> str | None:
     """The column of the target in `WHERE column IN (subquery)`, for the subquery with this span."""
+    if significant(analysis.text[:start])[-2].upper != "IN":
+        return None
     for condition in _conditions(analysis.root):
         query = condition.args.get("query")
         if isinstance(condition, exp.In) and query is not None and _is_of(condition.this, target):

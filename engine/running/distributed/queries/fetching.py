@@ -13,7 +13,8 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, nullcontext
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -26,6 +27,7 @@ from ....gateway.connections.transport import arrived
 from ....gateway.listing import listing_sql
 from ....planner.analysis import Analysis, TableRef, analyse
 from ....planner.fallback import scan_filter
+from ....planner.row_numbers import with_row_numbers
 from ....planner.target_keys import equated_columns, member_column, target_ref
 from ....results.opening import WantsArrow, exactly
 from ....results.row_source import BATCH_ROWS
@@ -54,6 +56,7 @@ from ..connections.sessions import sessions_of
 from ..names.naming import called_macro, read_by_query
 from ..names.own_types import written_out
 from ..transactions.beside import tables_at_home
+from ..transactions.moments import one_snapshot
 from .feeding import carried_answer
 from .reading import run_query
 
@@ -153,11 +156,22 @@ def localized(
     check_parameters(text, parameters)
     with _error_position(context, statement, parameters), ExitStack() as stack, at_position(None):
         rewrite = _Rewrite(context, stack, parameters, target)
-        if statement.kind is StatementKind.INSERT:
-            text = rewrite.source(text)
-        if target is None or not target.is_distributed:
-            text = rewrite.tables(rewrite.subqueries(rewrite.joined(text)))
+        tables = () if _is_one_query(statement.kind, text) else read_by_query(context, text)
+        with (
+            one_snapshot(context, sorted({group for one in tables for group in one.groups}))
+            if tables
+            else nullcontext()
+        ):
+            if statement.kind is StatementKind.INSERT:
+                text = rewrite.source(text)
+            if target is None or not target.is_distributed:
+                text = rewrite.tables(rewrite.subqueries(rewrite.joined(rewrite.numbered(text))))
         yield text
+
+
+def _is_one_query(kind: StatementKind, text: str) -> bool:
+    parts = parse_insert(text) if kind is StatementKind.INSERT else None
+    return parts is not None and not _subqueries(parts.tail)
 
 
 @contextmanager
@@ -193,6 +207,14 @@ class _Rewrite:
         self._stack = stack
         self._parameters = parameters
         self._target = target
+
+    def numbered(self, text: str) -> str:
+        """Make a subquery of each distributed table whose `rowid` is used: a copy has numbers of its own."""
+        if "rowid" not in text.lower():
+            return text
+        context, placed = self._context, self._context.gateway.placed
+        remote = replace(placed, tables={key: placed.tables[key] for key in placed.grouped})
+        return with_row_numbers(text, remote, context.connections.transactions.numbered, context.temporaries)
 
     def source(self, text: str) -> str:
         """Fetch the rows that an INSERT inserts."""
@@ -269,7 +291,9 @@ class _Rewrite:
             or called_macro(context, condition)
         ):
             return text  # The condition is evaluated twice.
-        target = f"{text[parts.target_start : parts.target_end]} AS {quote_identifier(parts.alias or parts.target[-1])}"
+        schema = "" if parts.target[1:] else "main."  # A CTE may have the target's name.
+        name = schema + text[parts.target_start : parts.target_end]
+        target = f"{name} AS {quote_identifier(parts.alias or parts.target[-1])}"
         query = f"{parts.prefix.text}SELECT * FROM {source} WHERE EXISTS (FROM {target} WHERE {condition}\n)"
         if not is_remote(context, f"FROM {source}") or not self._binds(query):
             return text

@@ -10,7 +10,8 @@ Leaves to others: how groups are brought to show one moment (`groups/cuts.py`).
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from functools import partial
 
 from ....errors import Error, Notice, SerializationError
@@ -112,6 +113,23 @@ def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transa
             looks[group] = partial(_hold_snapshot, sessions, group)
         _hold_still(sessions, looks)
         sessions.snapshot_of = transaction
+
+
+@contextmanager
+def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
+    """Have all queries that a write runs inside the block see these groups as of now. Raises errors.Error."""
+    sessions, transaction = sessions_of(context), context.connections.transactions.current
+    if transaction is None or not transaction.isolation.sees_anew or sessions.holds_snapshot:
+        yield
+        return
+    for group in groups:
+        enter(context, sessions, transaction, group)
+    _hold_still(sessions, {group: partial(_hold_snapshot, sessions, group) for group in groups})
+    sessions.snapshot_of = transaction
+    try:
+        yield
+    finally:
+        sessions.snapshot_of = None
 
 
 def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:

@@ -168,13 +168,16 @@ class _Execution:
 
     def select(self, arguments: list[Any]) -> Result:
         plan, transaction = self._plan, self._transactions.current
-        arguments.append(time.time() if transaction is None else transaction.started_at)
+        arguments.append(time.time())
         key = tuple([value(arguments, ()) for value in plan.rows[0]])
         number, _ = plan.table.place(key)
         if transaction is not None:
             if number in transaction.writers:
                 raise UnsupportedError
             self._transactions.lock_catalog(reads=True)
+        if not (gate := self._transactions.shared.gate).quiet:
+            with gate.snapshot(()):  # The session may have seen that commit on another shard.
+                pass
         try:
             row = self._lookup(transaction, number, key)
         except ProgrammingError:
@@ -217,8 +220,9 @@ class _Execution:
         plan, width, given = self._plan, len(self._plan.table.layout.key), []
         if self._context.gateway.catalog.version != self._catalog.version:
             raise UnsupportedError
+        now_s = time.time()
         for arguments in bindings:
-            arguments.append(transaction.started_at)
+            arguments.append(now_s)
             given += [tuple([value(arguments, ()) for value in row]) for row in plan.rows]
         if transaction.writers and not self._transactions.write_sets.continues_run(len(given)):
             raise UnsupportedError

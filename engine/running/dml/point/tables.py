@@ -18,13 +18,18 @@ from ....sharding.keys import types_of
 from ....shards.definitions import constraints_of, indexes_of, nullable_columns, text_of
 from ....shards.names import user_table
 from ....sql.constraints import indexed_columns
+from ....sql.lexer import significant
 from ....sql.names import folded
+from ....sql.references import Sort, references
 from ....transactions.write_set import RowLayout
 from ....types import Column, Row, quote_identifier
 from ..columns import described_columns
 from ..targets import WriteTargets
 from .expressions import FUNCTIONS, Compiler, Evaluate
 from .values import UnsupportedError, cast_to, is_inexact_sql, type_name
+
+_KEYWORDS = frozenset({"and", "or", "not", "in", "between", "cast", "coalesce", "conflict"})
+"""Those that stand before a parenthesis."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -129,6 +134,9 @@ def parsed(sql: str) -> exp.Expr:
     """A statement or an expression. Raises UnsupportedError."""
     if (root := parse(sql)) is None:
         raise UnsupportedError("only DuckDB can parse it")
+    for one in references(significant(sql)).names:  # sqlglot reads some other functions as these.
+        if one.sort is Sort.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
+            raise UnsupportedError(f"only DuckDB can evaluate {name}()")
     return root
 
 

@@ -54,10 +54,16 @@ def cast_to(kind: str) -> Cast | None:
     if kind.removeprefix("U") in SIGNED:
         count = 1 << (8 << SIGNED.index(kind.removeprefix("U")))
         return partial(_integer, *((-count // 2, count // 2) if kind in SIGNED else (0, count)))
-    if (decimal := _DECIMAL.fullmatch(kind)) is not None:
-        width, scale = map(int, decimal.groups())
+    if _DECIMAL.fullmatch(kind):
+        width, scale = decimal_size(kind)
         return partial(_decimal, 10 ** (width - scale), Decimal(f"1e-{scale}"))
     return _CASTS.get(kind)
+
+
+def decimal_size(kind: str) -> tuple[int, int]:
+    """The width and the scale of a DECIMAL."""
+    _, width, scale, _ = _DECIMAL.split(kind)
+    return int(width), int(scale)
 
 
 def is_inexact_sql(name: str, kind: str) -> str:

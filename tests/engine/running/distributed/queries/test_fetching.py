@@ -67,6 +67,7 @@ def test_changes_read_tables_of_either_kind_by_the_changed_row(begin: bool) -> N
             ("DELETE FROM t WHERE EXISTS (FROM t AS later WHERE later.id = t.id + 1 AND later.v = 15)", None),
             ("UPDATE here SET w = (SELECT sum(v) FROM t WHERE id > ?) WHERE a > ?", [3, 10]),
             ("UPDATE here SET w = (SELECT count(*) FROM t WHERE id < a) WHERE a < 8", None),
+            ("DELETE FROM here WHERE a IN ((SELECT id FROM t WHERE id > 0) ORDER BY 1 LIMIT 1)", None),
             ("DELETE FROM here USING t WHERE id = a AND v < 4", None),
             ("MERGE INTO here USING t ON a = id WHEN NOT MATCHED THEN INSERT VALUES (id, v)", None),
         ]:
@@ -115,3 +116,25 @@ def test_a_write_to_a_local_table_fetches_only_the_rows_that_match(
         both.change(sql)
         both.check("FROM here")
     assert 0 < max(counts) <= 8
+
+
+def test_a_write_to_a_local_table_reads_the_real_rowid(session: Session) -> None:
+    session.execute("CREATE TABLE here AS SELECT range * 9 AS a, 0::BIGINT AS r FROM range(9)")
+    session.execute("UPDATE here SET r = t.rowid FROM t WHERE id = a")
+    assert session.execute("SELECT count(*) FROM here, t WHERE id = a AND r = t.rowid").fetchall() == [(9,)]
+
+
+def test_all_subqueries_of_a_write_see_one_snapshot(
+    session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    other, store = session.database.session(), fetching._Rewrite._stored
+
+    def with_commit(rewrite: Any, query: str) -> str:
+        other.execute("UPDATE t SET v = v + 1")
+        return store(rewrite, query)
+
+    monkeypatch.setattr(fetching._Rewrite, "_stored", with_commit)
+    session.execute("CREATE TABLE here AS SELECT 9 AS gap")
+    for query in ("(SELECT v FROM t WHERE id = 1)", "(SELECT sum(v) FROM t)"):
+        session.execute(f"UPDATE here SET gap = {query} - {query}")
+        assert session.execute("FROM here").fetchall() == [(0,)]
