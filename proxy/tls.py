@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from duckraft.engine.access.certificates import Certificate
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.certificates import Certificate
 
 ALPN = "postgresql"
 """What clients of PostgreSQL's protocol call it, who insist on that if they begin with TLS. Others need no name."""

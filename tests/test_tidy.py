@@ -269,7 +269,7 @@ def unqualified_catalog(file: File) -> Iterator[str]:
         "user_catalog",
         "outline",
         "sqlalchemy_reflection",
-        "showing",
+        "catalog_sync",
         "temporaries",
     }
     shows_users |= "pg_catalog" in file.place.parts

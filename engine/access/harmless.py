@@ -22,7 +22,7 @@ SETTINGS = (
         archive archive_backup_interval archive_key_file archive_retention
         balancing balancing_interval shard_load_limit shard_size_limit
         statement_timeout lock_timeout transaction_timeout idle_in_transaction_session_timeout
-        default_transaction_isolation default_transaction_read_only default_table_strategy dialect consistency
+        default_transaction_isolation default_transaction_read_only default_table_strategy dialect consistency fast_path
         max_staleness failover_timeout slow_query_threshold slow_query_values result_cache result_cache_size
         cluster_name replication_mode heartbeat_interval failure_timeout absence_timeout replica_lag_limit read_balancer
         recovery replicas

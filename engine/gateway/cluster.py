@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from ..lazy import dataclass
-from .consistency import Consistency
+from ..sql.consistency import Consistency
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -46,6 +46,7 @@ from .versions import Changes, ShardVersions, WriteLock
 from .views import GatewayViews
 
 if TYPE_CHECKING:
+    from ..access.certificates import Certificate
     from ..alerts.conditions import AskingSession
     from ..alerts.watch import AlertWatch
     from ..coordination.store import Store
@@ -53,7 +54,6 @@ if TYPE_CHECKING:
     from ..transactions.commit_log import ClusterLog
     from .access_control import AccessControl
     from .backups import Backups
-    from .certificates import Certificate
     from .cluster import Cluster, PrimarySession
     from .groups import Groups
     from .merged_logs import MergedLogs

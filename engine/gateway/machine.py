@@ -9,7 +9,7 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from .memory_room import free_share
+from ..host.memory import free_share
 
 if TYPE_CHECKING:
     from .gateway import Gateway

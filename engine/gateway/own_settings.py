@@ -13,13 +13,13 @@ from collections.abc import Callable, Iterable, Mapping
 from ..catalog.archiving import ArchiveSettings
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from ..sql.consistency import Consistency
 from ..sql.dialect import Dialect
 from ..sql.durations import milliseconds, shown
 from ..sql.isolation import Isolation, isolation_level
 from ..sql.lexer import Kind, Lexeme, significant
 from ..types import quote_string
 from .archive_settings import OF_ARCHIVE
-from .consistency import Consistency
 
 VARIABLE = "duckraft_settings"
 """The variable of the session's connection to the gateway that has the values that are not the defaults."""

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from ..gateway.composed import Composed
 from ..gateway.connections.carrying import BATCH_ROWS, bring, described, make_like
-from ..gateway.recording import CHANGE, work
+from ..monitoring.recorder import CHANGE, work
 from ..planner.row_numbers import number_sql
 from ..results.result import Result
 from ..shards.definitions import row_counts

@@ -84,7 +84,7 @@ def _is_about(
 def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple[type, ...]) -> bool:
     """Whether it has only columns of `ref`, constants, and operators of these kinds."""
     if isinstance(node, exp.Column):
-        return resolve(analysis, ref.scope, node) is ref or _is_unambiguous(ref, node)
+        return resolve(analysis, ref.scope, node) is ref or _is_unambiguous(analysis, ref, node)
     if all(isinstance(part, _CONSTANT) for part in node.walk()):
         return True
     if node.is_leaf():  # Such as CURRENT_TIMESTAMP.
@@ -96,12 +96,12 @@ def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple
     )
 
 
-def _is_unambiguous(ref: TableRef, column: exp.Column) -> bool:
+def _is_unambiguous(analysis: Analysis, ref: TableRef, column: exp.Column) -> bool:
     """Whether a bare name in a WHERE is a column of `ref`: DuckDB would refuse it if another relation had it too."""
     name, joins = column.name.lower(), list(ref.scope.find_all(exp.Join))
     if (
         column.table
-        or name not in ref.column_names
+        or [one for one in analysis.refs_of(ref.scope) if name in one.column_names] != [ref]
         or not isinstance(column.find_ancestor(exp.Where, exp.Join), exp.Where)
     ):
         return False

@@ -19,7 +19,6 @@ from pathlib import Path
 
 from ..catalog.model import Catalog
 from ..errors import Error, LockTimeoutError, QueryCanceledError, as_error
-from ..gateway.checksum_runs import ChecksumRuns
 from ..gateway.gateway import Gateway
 from ..gateway.showing import show_change
 from ..raft.driver import Status
@@ -29,6 +28,7 @@ from ..running.reading.marked import MarkedSnapshots
 from ..storage.directory import DataDirectory
 from ..threads import start_thread
 from .catalog_store import ClusterCatalogStore
+from .checksum_runs import ChecksumRuns
 from .following import follow, hide_callable
 from .journal import BaseBackupNeededError, Journal
 from .pacing import Pacing

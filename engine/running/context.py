@@ -76,6 +76,8 @@ class Context:
 
     subscribe: Callable[[Context, Statement, Parameters], Result]
     """Runs SUBSCRIBE, which needs higher layers; set by the session."""
+    group_ddl: GroupDdl | None = None
+    """Set by the coordinator while DDL that affects distributed tables runs."""
 
     def __init__(
         self,
@@ -96,8 +98,6 @@ class Context:
         )
         self.at_primary = at_primary
         self.group_sessions: GroupSessions | None = None
-        self.group_ddl: GroupDdl | None = None
-        """Set by the coordinator while DDL that affects distributed tables runs."""
         self.held_commits: Hold | None = None
         self.reads = reads
         self.limits = TransactionLimits(self.connections.transactions, self._give_up)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from ..errors import Error, IntegrityError, OperationalError, ProgrammingError
 from ..gateway.own_settings import as_written, reading_own
-from ..gateway.recording import recording
+from ..monitoring.recorder import recording
 from ..participants.markers import HANDOVER, REQUEST, is_coordinator
 from ..results.result import Result
 from ..sql import nesting
@@ -328,7 +328,7 @@ def _is_for_groups(context: Context, statement: Statement) -> bool:
 
 
 def _tell_violated(context: Context, sql: str, error: IntegrityError) -> None:
-    from ..gateway import violations  # Late: most programs violate nothing.
+    from ..constraints import violations  # Late: most programs violate nothing.
 
     with suppress(Error):
         violations.tell(context.gateway, sql, error)

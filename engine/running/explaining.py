@@ -190,7 +190,7 @@ def _run_streamed(
     planning_ms: float,
     spread: Spread | None,
 ) -> Costs:
-    from ..gateway.recording import recording
+    from ..monitoring.recorder import recording
     from ..planner.costs import Costs
     from .reading import streamed
 
@@ -211,7 +211,7 @@ def _run_streamed(
 def _explain_change(
     context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
 ) -> Result:
-    from ..gateway.recording import CHANGE, recording
+    from ..monitoring.recorder import CHANGE, recording
     from ..planner.costs import Costs
     from ..planner.explain import explain_change, values_of_change
     from .dml import dml

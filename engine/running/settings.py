@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway import listing
-from ..gateway.consistency import Consistency
 from ..gateway.own_settings import FAST_PATH, OWN, READABLE, REVOCABLE_READS, VARIABLE, size_bytes
 from ..results.result import Result
+from ..sql.consistency import Consistency
 from ..sql.dialect import Dialect
 from ..sql.durations import milliseconds
 from ..sql.isolation import Isolation

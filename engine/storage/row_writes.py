@@ -23,7 +23,7 @@ Field = tuple[str, str]
 Key = tuple[Any, ...]
 Values = Mapping[Field, Any]
 
-_QUOTED = r'"(?:[^"]|"")*+"'
+_QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|UPDATE|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*row (\d+)\*/")
 _NAME_OR_TYPE = regex(rf"({_QUOTED})|\?::(\w+(?:\(\d+,\d+\))?)")
 

@@ -12,9 +12,8 @@
   and another deletes them and applies the operations, so it pins no WAL. For a large transaction, both commits only
   refer to the operations already logged. Its DuckDB transactions stay open in between (`staged_writes.py`).
 - `store.py` is one shard as its transactions see it.
-- `memtable.py` holds what is committed in the WAL but not yet in DuckDB: simple rows, of which DuckDB commits a
-  thousand almost as fast as one, and an open DuckDB transaction for other single statements. It is flushed when the
-  shard is read or written in another way.
+- Point writes bypass DuckDB: from a transaction's `write_set.py` they go to the shard's `memtable.py`, which is flushed
+  when the shard is accessed in another way. `row_cache.py` has the rows that they read.
 
 One process runs Python on only one CPU, because DuckDB's module loads neither in free-threaded Python nor in
 subinterpreters.

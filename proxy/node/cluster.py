@@ -27,11 +27,11 @@ from duckraft.engine.gateway.cluster import (
     ReplicaChecksums,
     ReplicaState,
 )
-from duckraft.engine.gateway.consistency import Consistency
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.raft.membership import Change, ChangeKind
 from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.replication.replica import Replica
+from duckraft.engine.sql.consistency import Consistency
 from duckraft.engine.storage import interruption
 from duckraft.engine.types import Row
 

@@ -22,6 +22,7 @@ from ...errors import (
     SerializationError,
     invariant,
 )
+from ...monitoring.recorder import note_phases
 from ...shards.elsewhere import numbered_view
 from ...shards.names import shard_table
 from ...sql.isolation import Isolation
@@ -32,7 +33,6 @@ from ...transactions.locks import Resource
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import CATALOG, Transactions, rows_of
 from ...transactions.writer import ShardWriter
-from ..recording import note_phases
 from .beside import Beside
 from .defining import Defining
 from .key_checking import Check, CheckingState, KeyChecking

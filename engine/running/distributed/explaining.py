@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...gateway.composed import at_position, part_of_statement
-from ...gateway.recording import recording
+from ...monitoring.recorder import recording
 from ...planner.costs import Costs
 from ...planner.explain import explain as lines_of
 from ...planner.explain import values_of

@@ -19,7 +19,7 @@ from ...errors import Error
 from ...gateway.composed import Composed, at_position, in_statement
 from ...gateway.connections.carrying import BATCH_ROWS, make_like
 from ...gateway.connections.transport import arrived, leaving
-from ...gateway.recording import CHANGE, work
+from ...monitoring.recorder import CHANGE, work
 from ...participants.instants import with_values
 from ...participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
 from ...participants.markers import LOCKED, NUMBERED, REQUEST

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from ...errors import NoShardError
 from ...gateway.connections import SessionConnections
-from ...gateway.recording import CHANGE, Work, work
+from ...monitoring.recorder import CHANGE, Work, work
 from ...participants.interface import Loader, Participant
 from ...sharding import SpreadStrategy
 from ...sql.parameters import parameters_in

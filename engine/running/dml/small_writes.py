@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...gateway.recording import CHANGE, work
+from ...monitoring.recorder import CHANGE, work
 from ...results.result import Result
 from ...sql.classify import begins_as_write
 from ...sql.insert import parse_insert

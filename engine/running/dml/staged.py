@@ -15,7 +15,7 @@ from collections.abc import Hashable, Iterable, Iterator
 
 from ...catalog.model import Table
 from ...gateway.connections import SessionConnections
-from ...gateway.recording import CHANGE, work
+from ...monitoring.recorder import CHANGE, work
 from ...participants.interface import Participant
 from ...sharding import SpreadStrategy
 from ...sql.parameters import parameters_in

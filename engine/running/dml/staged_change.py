@@ -18,8 +18,8 @@ from ...catalog.model import Table
 from ...errors import invariant
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
-from ...gateway.recording import CHANGE, work
 from ...lazy import dataclass
+from ...monitoring.recorder import CHANGE, work
 from ...participants.interface import SHARD, Participant, Write, combined
 from ...results.result import Result
 from ...shards.names import shard_table

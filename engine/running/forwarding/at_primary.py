@@ -16,9 +16,9 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ...errors import Error, InterfaceError, OperationalError, SerializationError
-from ...gateway.consistency import Consistency
 from ...results.opening import Always
 from ...results.result import Result
+from ...sql.consistency import Consistency
 from ...storage import interruption
 from ...storage.returning import texts
 from ...transactions.transaction import Transaction

@@ -21,7 +21,6 @@ from ...access.hashing import with_verifiers
 from ...catalog.uncommitted import changed_over_groups
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.cluster import Cluster
-from ...gateway.consistency import Consistency
 from ...gateway.own_settings import reading_own
 from ...participants.markers import HANDOVER, REQUEST
 from ...results.result import Result
@@ -32,6 +31,7 @@ from ...sql.classify import (
     OF_THE_MOMENT,
     StatementKind,
 )
+from ...sql.consistency import Consistency
 from ...sql.explain import parse_explain
 from ...sql.fingerprint import number_parameters
 from ...sql.isolation import Isolation

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
-from ...gateway.consistency import Consistency
+from ...sql.consistency import Consistency
 from ..holding import TURN_S
 
 if TYPE_CHECKING:

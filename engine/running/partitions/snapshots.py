@@ -17,11 +17,11 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from ...errors import Error, OperationalError, SerializationError
-from ...gateway.consistency import Consistency
 from ...results.arrow import ArrowRows
 from ...results.opening import Opening, always
 from ...results.result import Result
 from ...shards.looking import look
+from ...sql.consistency import Consistency
 from ...storage import duck
 from ...storage.row_files import closed
 from ...types import Parameters

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...gateway.recording import recorded
+from ...monitoring.recorder import recorded
 from ...planner.estimates import Counted, Estimate
 from ...results.result import Result
 from ..context import Context

@@ -5,7 +5,7 @@ shard's part of a fragment; what stands above the branches is the merge.
 Promises: every operator's time is counted once. A branch is given to the fragment that reads the same tables; where
 several fragments do, DuckDB's profile does not tell them apart, and they are counted together.
 Leaves to others: what is printed (`planner/explain.py`), counting where fragments are streamed
-(`gateway/recording.py`).
+(`monitoring/recorder.py`).
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ from ...catalog.model import REFERENCE_SHARD, Table
 from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
 from ...gateway.connections.transport import arrived, leaving
-from ...gateway.recording import expect, work
+from ...monitoring.recorder import expect, work
 from ...planner.plan import Fragment, Move, Plan
 from ...results.opening import Opening, WantsArrow
 from ...results.result import Result

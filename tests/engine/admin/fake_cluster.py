@@ -14,9 +14,9 @@ from duckraft.engine.coordination.groups import GroupRecords
 from duckraft.engine.coordination.local_store import LocalStore
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.cluster import ClusterEvent, NodeState, ReplicaChecksums, ReplicaState
-from duckraft.engine.gateway.consistency import Consistency
 from duckraft.engine.gateway.groups import GroupState
 from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.sql.consistency import Consistency
 from duckraft.engine.types import Row
 
 

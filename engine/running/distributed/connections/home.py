@@ -12,8 +12,8 @@ import time
 from typing import TYPE_CHECKING
 
 from ....errors import InternalError
-from ....gateway.consistency import Consistency
 from ....gateway.sessions import Client
+from ....sql.consistency import Consistency
 from ....sql.isolation import Isolation
 from ....sql.statement import Statement
 from ...forwarding import forwarding

@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ....errors import SerializationError
-from ....gateway.consistency import Consistency
+from ....sql.consistency import Consistency
 from ...holding import TURN_S, held
 
 if TYPE_CHECKING:

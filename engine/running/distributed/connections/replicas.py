@@ -20,7 +20,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ....errors import Error
-from ....gateway.consistency import Consistency
+from ....sql.consistency import Consistency
 from ....types import quote_string
 from .sessions import GroupSessions, is_loss
 

@@ -14,7 +14,7 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from ....gateway.connections.transport import arrived, leaving
-from ....gateway.recording import work
+from ....monitoring.recorder import work
 from ....participants.markers import NUMBERED
 from ....planner.plan import MoveKind
 from ....planner.row_numbers import rowid_across_groups

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 
 from ....errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from ....gateway.composed import at_position
-from ....gateway.recording import recording
 from ....lazy import logger
+from ....monitoring.recorder import recording
 from ....planner.spreading import bytes_read
 from ....planner.tier import Tier
 from ....results.opening import exactly

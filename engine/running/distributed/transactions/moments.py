@@ -15,10 +15,10 @@ from contextlib import contextmanager
 from functools import partial
 
 from ....errors import Error, Notice, SerializationError
-from ....gateway.consistency import Consistency
 from ....gateway.own_settings import REVOCABLE_READS
 from ....groups.cuts import cut
 from ....groups.steps import HOME, Ask, Hold
+from ....sql.consistency import Consistency
 from ....sql.isolation import Isolation
 from ....storage import interruption
 from ....transactions.transaction import Transaction

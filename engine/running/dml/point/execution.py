@@ -14,6 +14,7 @@ from ....catalog.model import Catalog
 from ....errors import ProgrammingError
 from ....gateway.connections.locked_rows import PinnedKey, lock_order
 from ....gateway.own_settings import FAST_PATH
+from ....monitoring.recorder import recording
 from ....planner.tier import Tier
 from ....results.opening import Always
 from ....results.result import Result
@@ -74,11 +75,13 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
         return None
     execution = _Execution(context, catalog, plan)
     try:
-        return (
-            execution.select(bindings[0])
-            if plan.verb == "SELECT"
-            else execution.write(bindings, sql, parameters)
-        )
+        if plan.verb == "SELECT":
+            return execution.select(bindings[0])
+        if listed is None:
+            return execution.write(bindings, sql, parameters)
+        with recording() as recorder:  # For the trace of its commit.
+            context.execution.periods = recorder.periods
+            return execution.write(bindings, sql, parameters)
     except UnsupportedError:
         return None
 

@@ -22,7 +22,7 @@ from ....catalog.codec import table_from_json
 from ....catalog.resharding import Shadow, TableKey
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
 from ....gateway.access_control import EMBEDDED
-from ....gateway.processor_room import ProcessorRoom
+from ....host.cpu import ProcessorRoom
 from ....lazy import dataclass
 from ....resharding.steps import Scope
 from ....results.result import Result

@@ -8,9 +8,9 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.errors import Error, OperationalError, Violated
-from duckraft.engine.gateway.consistency import Consistency
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.session import Session
+from duckraft.engine.sql.consistency import Consistency
 from duckraft.engine.transactions.transaction import State
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node, alone

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.gateway.consistency import Consistency
 from duckraft.engine.running.forwarding.read_consistency import ReadConsistency
 from duckraft.engine.session import Session
+from duckraft.engine.sql.consistency import Consistency
 from tests.engine.gateway.support import rows
 from tests.engine.two_nodes import Node
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.gateway import control_groups, memory_room
-from duckraft.engine.gateway.memory_room import free_share
+from duckraft.engine.host import cgroups, memory
+from duckraft.engine.host.memory import free_share
 
 _MACHINE = "MemTotal: 1000 kB\nMemFree: 5 kB\nMemAvailable: 500 kB\n"
 _V1 = {"memory.usage_in_bytes": "90000", "memory.stat": "inactive_file 0\ntotal_inactive_file 10000"}
@@ -49,9 +49,9 @@ _NO_LIMIT_V1 = "9223372036854771712"
 def test_the_limit_of_the_container_counts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, membership: str, files: dict[str, str], share: float
 ) -> None:
-    monkeypatch.setattr(memory_room, "_PROC", tmp_path / "proc")
-    monkeypatch.setattr(control_groups, "_MEMBERSHIP", tmp_path / "proc/self/cgroup")
-    monkeypatch.setattr(control_groups, "_GROUPS", tmp_path / "groups")
+    monkeypatch.setattr(memory, "_PROC", tmp_path / "proc")
+    monkeypatch.setattr(cgroups, "_MEMBERSHIP", tmp_path / "proc/self/cgroup")
+    monkeypatch.setattr(cgroups, "_GROUPS", tmp_path / "groups")
     written = {"proc/meminfo": _MACHINE, "proc/self/cgroup": membership}
     for name, text in {**written, **{f"groups/{name}": text for name, text in files.items()}}.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -60,5 +60,5 @@ def test_the_limit_of_the_container_counts(
 
 
 def test_a_system_that_does_not_say_is_no_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(memory_room, "_PROC", tmp_path)
+    monkeypatch.setattr(memory, "_PROC", tmp_path)
     assert free_share() is None

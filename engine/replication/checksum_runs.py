@@ -13,10 +13,10 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
-from .checksums import Checksums, Moment
+from ..gateway.checksums import Checksums, Moment
 
 if TYPE_CHECKING:
-    from .gateway import Gateway
+    from ..gateway.gateway import Gateway
 
 KEPT = 8
 """How many runs are remembered for those who ask late."""

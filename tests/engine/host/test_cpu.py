@@ -7,8 +7,8 @@ import time
 import psutil
 import pytest
 
-from duckraft.engine.gateway import control_groups
-from duckraft.engine.gateway.processor_room import ProcessorRoom, usage
+from duckraft.engine.host import cgroups
+from duckraft.engine.host.cpu import ProcessorRoom, usage
 
 
 def test_the_nearest_limit_counts_and_what_is_not_known_is_used():
@@ -53,8 +53,8 @@ def test_quotas_of_containers_are_found(tmp_path, monkeypatch, membership, files
     for name, text in {"membership": membership, **files}.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
-    monkeypatch.setattr(control_groups, "_MEMBERSHIP", tmp_path / "membership")
-    monkeypatch.setattr(control_groups, "_GROUPS", tmp_path)
+    monkeypatch.setattr(cgroups, "_MEMBERSHIP", tmp_path / "membership")
+    monkeypatch.setattr(cgroups, "_GROUPS", tmp_path)
     assert [found for name, found in usage().items() if name != "machine"] == quotas
 
 

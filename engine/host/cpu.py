@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 
-from .control_groups import control_groups, numbers_in
+from .cgroups import control_groups, numbers_in
 
 _WINDOW_S, _STALE_S = 0.5, 30.0
 """A shorter time says too little, and a longer one nothing of the present."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.recording import expect, recording, work
+from duckraft.engine.monitoring.recorder import expect, recording, work
 from duckraft.engine.planner.costs import Step, StepState
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from .control_groups import control_groups, numbers_in
+from .cgroups import control_groups, numbers_in
 
 _PROC = Path("/proc")
 _FILES = {

@@ -10,12 +10,12 @@ import re
 
 from ..catalog.model import Table
 from ..errors import IntegrityError, Violated
+from ..gateway.gateway import Gateway
 from ..shards.definitions import Constraint, constraints_of, indexes_of
 from ..sql.constraints import indexed_columns
 from ..sql.lexer import significant
 from ..sql.target import name_of_target
 from ..storage import duck
-from .gateway import Gateway
 
 _NOT_NULL = re.compile(r"NOT NULL constraint failed: .*?\.(.*)")
 _CHECK = re.compile(r"CHECK constraint failed on table .* with expression (.*)", re.DOTALL)
