@@ -160,7 +160,9 @@ def test_preparing_fails_if_the_primary_was_deposed_and_elected_again_meanwhile(
         head = write(*arguments)
         for member in (others(members, primary)[0], primary):
             members.primary().replica.journal.driver.transfer_leadership(member.number)
-            wait_for(lambda member=member: member.replica.is_primary)
+            # It does not open its log before this transaction has ended.
+            wait_for(lambda member=member: member.replica.journal.driver.status().leads)
+            wait_for(lambda: not primary.replica.is_primary)
         return head
 
     with monkeypatch.context() as patched:
