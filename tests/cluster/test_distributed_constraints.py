@@ -146,3 +146,30 @@ def test_a_deferred_check_notices_that_its_parent_has_moved(cluster, run):
     cluster["n1"].ask("ALTER TABLE up ON ALL NODES REVERSIBLE FOR '0'")
     assert refusal(run, "COMMIT") == "40001"
     run("INSERT INTO down VALUES (1)")
+
+
+def test_the_rowid_of_a_local_table_is_the_primarys(cluster, run):
+    joined = "SELECT id, n.rowid FROM numbered n JOIN parent USING (id) ORDER BY id"
+    run("CREATE TABLE numbered (id INT PRIMARY KEY) SHARD BY HASH (id)")
+    run("INSERT INTO parent (id) FROM range(20)")
+    run("INSERT INTO numbered FROM range(10)")
+    for step in (
+        "DELETE FROM numbered WHERE id < 3",
+        *("BEGIN", "INSERT INTO numbered VALUES (15)", "COMMIT"),
+        *("BEGIN ISOLATION LEVEL REPEATABLE READ", "DELETE FROM numbered WHERE id = 5", "ROLLBACK"),
+    ):
+        run(step)
+        found = run(joined)
+        assert found == run("SELECT id, rowid FROM numbered ORDER BY id"), step
+    run("UPDATE parent SET name = n.rowid FROM numbered n WHERE n.id = parent.id")
+    assert run("SELECT id, name::BIGINT FROM parent WHERE name IS NOT NULL ORDER BY id") == found
+    run("BEGIN READ ONLY")
+    assert run(joined) == found
+    run("COMMIT")
+    run("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    run("FROM parent")
+    cluster["n1"].ask("DELETE FROM numbered")
+    assert run(joined) == found
+    run("COMMIT")
+    run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+    assert refusal(run, joined) == "25006"

@@ -90,7 +90,7 @@ class Binding:
             planned = elsewhere.with_rowid(planned) if has_rowid else planned
             return BoundTable(planned, 1, dict(pair for sql in made_by for pair in collations_in(sql)))
         local = known.tables.get(key)
-        if planned is None or local is None or shard != local.placements[0]:
+        if planned is None or local is None or has_rowid or shard != local.placements[0]:
             raise UnsupportedError(f'the plan reads "{name[-1]}" in a way that is not distributed')
         if self._context.collations.has(local):
             raise UnsupportedError(f'the local table "{local.name}" has a collation')

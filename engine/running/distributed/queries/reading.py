@@ -10,12 +10,13 @@ Leaves to others: plans (`planning.py`), which moment the groups show (`transact
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Generator, Sequence
+from collections.abc import Callable, Collection, Generator, Mapping, Sequence
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ....errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from ....errors import Error, OperationalError, ProgrammingError
 from ....gateway.composed import at_position
 from ....lazy import logger
 from ....monitoring.recorder import recording
@@ -23,7 +24,6 @@ from ....planner.spreading import bytes_read
 from ....planner.tier import Tier
 from ....results.opening import exactly
 from ....results.result import Result
-from ....shards.names import shard_table
 from ....sql.pivots import with_values
 from ....storage import duck, interruption
 from ....storage.rows import HANDED_IN
@@ -35,7 +35,6 @@ from ...reading import streamed
 from ...reading.learning import learn_from_run
 from ..connections import replicas
 from ..connections.answers import arrow_wanted
-from ..connections.home import is_primary
 from ..connections.sessions import GroupSessions, is_loss
 from ..transactions import moments
 from ..transactions.beside import read_beside
@@ -160,7 +159,6 @@ def run_query(
         context.execution.tier, context.execution.was_known = Tier.ROUTE, True
         return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
-    _check_local_rowids(context, sql)
     sql = with_values(sql, partial(_pivot_values, context))
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
@@ -173,18 +171,6 @@ def run_query(
         log.warning("distributed plan failed, running the query without it: %s", error.message)
         planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
         return _first_rows(context, sessions, planned, sql, parameters)
-
-
-def _check_local_rowids(context: Context, sql: str) -> None:
-    """For `rowid` a text reads local shards by name, which show neither own writes nor the primary's numbers."""
-    if "rowid" not in sql or (is_primary(context) and not context.connections.transactions.writers()):
-        return
-    for table in context.gateway.catalog.ready_tables():
-        if shard_table(table, 0) in sql:
-            raise NotSupportedError(
-                f'cannot read the rowid of local table "{table.name}" together with a distributed table here',
-                hint="Use a key column, or run the statement on the primary before any write to local tables.",
-            )
 
 
 def _pivot_values(context: Context, query: str) -> list[str]:
@@ -242,7 +228,7 @@ def run_plan(
     known = GroupStatistics(context.gateway, sessions, planned.groups)
     # Each replica numbers rows in its own way, and a write by rowid goes by the primary's.
     is_large = "rowid" not in sql and bytes_read(plan, known.bytes) >= replicas.LARGE_BYTES
-    return start(moments.reading(context, sessions, planned.groups_read(), is_large=is_large))
+    return start(moments.reading(context, sessions, planned.groups_read(), is_large=is_large), {})
 
 
 def _run_in(
@@ -264,7 +250,11 @@ def _start(
     planned: GroupPlan,
     parameters: Parameters,
     read_by: GroupSessions,
+    substitutes: Mapping[str, str],
 ) -> Result:
+    for old, new in substitutes.items():
+        merge = tuple(one.replace(old, new) if isinstance(one, str) else one for one in planned.plan.merge)
+        planned = replace(planned, plan=replace(planned.plan, merge=merge))
     reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
     try:
         with at_position(None):

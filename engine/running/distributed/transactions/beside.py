@@ -8,8 +8,8 @@ Leaves to others: finding that moment (`moments.py`), the query itself (`queries
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -18,25 +18,30 @@ from ....gateway.connections.carrying import make_like
 from ....gateway.connections.reach import reached
 from ....gateway.connections.transport import arrived, leaving
 from ....groups.steps import HOME
+from ....planner.row_numbers import numbered_rows
 from ....results.opening import exactly
 from ....results.row_source import BATCH_ROWS
 from ....shards.binding import rows_name, view_name
+from ....shards.elsewhere import numbered_name, with_rowid
+from ....shards.names import shard_table, user_table
 from ....sql.isolation import Isolation
 from ....storage import duck
 from ....storage.arriving import arriving
 from ....types import quote_identifier
 from ...forwarding.forwarding import begin_at_primary, wait_for_rows
-from ...reading.own_rows import seeing_own
-from ..connections.home import is_bound_at_primary, may_lag, transact_at_home
+from ...reading.own_rows import changing_own
+from ..connections.home import is_bound_at_primary, is_primary, may_lag, open_beside, transact_at_home
 from . import moments
 
 if TYPE_CHECKING:
     from ....catalog.model import Table
-    from ....gateway.cluster import Cluster
+    from ....gateway.cluster import PrimarySession
     from ....results.result import Result
     from ....transactions.transaction import Transaction
     from ...context import Context
     from ..connections.sessions import GroupSessions
+
+    _Start = Callable[[GroupSessions, Mapping[str, str]], Result]
 
 _FETCHED = "duckraft fetched"
 _OWN_TEXTS = (
@@ -59,28 +64,32 @@ def read_beside(
     sessions: GroupSessions,
     groups: Collection[str],
     sql: str,
-    start: Callable[[GroupSessions], Result],
+    start: _Start,
 ) -> Result:
     """Start a query that reads these groups, and something of this node. Raises errors.Error.
 
-    start: starts it on what `moments.reading` gives. It gives these back, and ends the gateway's snapshot.
+    start: starts it on what `moments.reading` gives, with substitutes for subqueries in its text. It gives the
+    sessions back, and ends the gateway's snapshot.
     """
     transactions, tables = context.connections.transactions, tables_at_home(context, sql)
     transaction = transactions.explicit
     sees_anew = transaction is None or (transaction.isolation.sees_anew and not sessions.holds_snapshot)
+    # Each node numbers rows in its own way, and a write by rowid goes by the primary's numbers.
+    needs_primary = not is_primary(context) and bool(_rowid_scans(tables, sql))
     if transaction is not None and tables:
         _enter(context, transaction, tables)
-        if is_bound_at_primary(context) or transactions.writers():
-            return _read_own(
-                context, sessions, groups, tables, partial(_to_end, context, sql, start), sees_anew
-            )
+    fetches = needs_primary or is_bound_at_primary(context)
+    if tables and (fetches or (transaction is not None and transactions.writers())):
+        with _own_snapshot(context, fetches, sees_anew) as (primary, hold):
+            read_by = moments.reading(context, sessions, groups, hold)
+            return _read_own(context, sessions, read_by, primary, sql, start)
     look = partial(_look, context)
     try:
         if tables and sees_anew and not may_lag(context):
             wait_for_rows(context)  # For the most part before anybody holds commits.
-            return start(moments.reading(context, sessions, groups, look))
+            return start(moments.reading(context, sessions, groups, look), {})
         look()
-        return start(moments.reading(context, sessions, groups))
+        return start(moments.reading(context, sessions, groups), {})
     except BaseException:
         context.connections.snapshots.end_reading()
         raise
@@ -108,56 +117,83 @@ def _enter(context: Context, transaction: Transaction, tables: Sequence[Table]) 
         begin_at_primary(context, cluster, transaction)  # It locks what is fetched from there.
 
 
+def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
+    """The subqueries by which a text reads `rowid` from this node's committed shards, each with its table."""
+    if "rowid" not in sql:
+        return {}
+    scans = {numbered_rows(one, lambda *shard: (shard_table(*shard), "rowid")): one for one in tables}
+    return {scan: table for scan, table in scans.items() if scan in sql}
+
+
+@contextmanager
+def _own_snapshot(
+    context: Context, fetches: bool, sees_anew: bool
+) -> Iterator[tuple[PrimarySession | None, Callable[[], object] | None]]:
+    """The session from which local tables are fetched, if any, and what takes their snapshot, if one is due.
+
+    If the block fails, so does the transaction, whose snapshot goes with that or with ROLLBACK TO.
+    """
+    if fetches and context.at_primary.transaction is None:
+        if not sees_anew:  # A read-only transaction has its snapshot on this replica alone.
+            context.connections.transactions.open().check_may_write("a query that reads rowid")
+        with closing(open_beside(context, context.at_primary.failover_timeout_s)) as own:
+            own.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").close()
+            yield own, lambda: own.execute("HOLD SNAPSHOT").close()
+        return
+    cluster = context.gateway.cluster
+    primary = context.at_primary.open(context, cluster) if fetches and cluster is not None else None
+    yield primary, partial(transact_at_home, context, "HOLD SNAPSHOT") if sees_anew else None
+    if sees_anew:
+        transact_at_home(context, "HOLD SNAPSHOT OFF")
+
+
 def _read_own(
     context: Context,
     sessions: GroupSessions,
-    groups: Collection[str],
-    tables: Sequence[Table],
-    run: Callable[[GroupSessions], Result],
-    sees_anew: bool,
+    read_by: GroupSessions,
+    primary: PrimarySession | None,
+    sql: str,
+    start: _Start,
 ) -> Result:
-    """Run a query of a transaction that sees these tables otherwise than the gateway does.
-
-    If it fails, so does the transaction, whose snapshot goes with that or with ROLLBACK TO.
-    """
-    look = partial(transact_at_home, context, "HOLD SNAPSHOT") if sees_anew else None
-    read_by, cluster = moments.reading(context, sessions, groups, look), context.gateway.cluster
+    """Run a query to its end over temporary copies: of the primary's tables, or of the shards that were written."""
+    transactions, tables = context.connections.transactions, tables_at_home(context, sql)
+    scans = _rowid_scans(tables, sql).items()
     with ExitStack() as copies:
         try:
-            if cluster is not None and is_bound_at_primary(context):
+            if primary is None:
+                copies.enter_context(changing_own(context))
+                transactions.show_own(sql)
+                substitutes = {scan: numbered_rows(one, transactions.numbered) for scan, one in scans}
+            else:
+                fetch = partial(_fetch, context.connections.gateway, primary, copies)
                 for table in tables:
-                    _fetch(context, cluster, table, copies)
+                    fetch(table, rows_name(table), view_name(table))
+                substitutes = {scan: fetch(with_rowid(one), numbered_name(one), scan) for scan, one in scans}
         except BaseException:
             if read_by is not sessions:
                 sessions.give_back(read_by)
             raise
-        result = run(read_by)
-    if sees_anew:
-        transact_at_home(context, "HOLD SNAPSHOT OFF")
-    return result
-
-
-def _to_end(
-    context: Context, sql: str, start: Callable[[GroupSessions], Result], read_by: GroupSessions
-) -> Result:
-    """The rows of the query, which need nothing any more of what was put in the place of tables."""
-    result = seeing_own(context, sql, partial(start, read_by))
-    if not result.keep(BATCH_ROWS):
-        result.move(context.gateway.scratch.path)
+        result = start(read_by, substitutes)
+        if not result.keep(BATCH_ROWS):
+            result.move(context.gateway.scratch.path)
     result.check()
     return result
 
 
-def _fetch(context: Context, cluster: Cluster, table: Table, copies: ExitStack) -> None:
-    """Have the gateway's view of a table show what the transaction sees at the primary, until `copies` closes."""
-    connection = context.connections.gateway
-    copy = f"temp.{quote_identifier(rows_name(table))}"
+def _fetch(
+    connection: duck.Connection,
+    primary: PrimarySession,
+    copies: ExitStack,
+    table: Table,
+    name: str,
+    like: str,
+) -> str:
+    """A temporary copy of a table at the primary, until `copies` closes. like: a relation with its columns."""
+    copy = f"temp.{quote_identifier(name)}"
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    make_like(connection, copy, f"SELECT {columns} FROM {view_name(table)}")
+    make_like(connection, copy, f"SELECT {columns} FROM {like}")
     copies.callback(_drop, connection, copy)
-    name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
-    query = f"SELECT {leaving(table.columns)} FROM {name}"
-    result = context.at_primary.open(context, cluster).execute(query, arrow=exactly)
+    result = primary.execute(f"SELECT {leaving(table.columns)} FROM {user_table(table)}", arrow=exactly)
     with (
         closing(result),
         result.fetch_record_batch() as rows,
@@ -165,6 +201,7 @@ def _fetch(context: Context, cluster: Cluster, table: Table, copies: ExitStack) 
     ):
         source = f"SELECT {arrived(table.columns, {})} FROM {quote_identifier(_FETCHED)}"
         duck.execute(connection, f"INSERT INTO {copy} {source}")
+    return copy
 
 
 def _drop(connection: duck.Connection, copy: str) -> None:

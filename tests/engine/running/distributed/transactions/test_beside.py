@@ -97,3 +97,29 @@ def test_the_error_of_a_query_is_told_as_it_is(bank: Database, level: str) -> No
     session.execute(f"BEGIN ISOLATION LEVEL {level}")
     add(session, "till", 1)
     assert "no way" in error_of(session, "SELECT error('no way') FROM accounts, till").message
+
+
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+@pytest.mark.parametrize("clause", ["SHARD BY HASH (k)", "REFERENCE"])
+def test_a_local_rowid_follows_own_writes(bank: Database, level: str, clause: str) -> None:
+    session = bank.session()
+    session.execute(f"CREATE TABLE l {clause} AS FROM range(6) r(k)")
+    session.execute(
+        "CREATE TABLE d SHARD BY HASH (k) ON GROUPS (east, west) AS SELECT k, k r FROM range(9) t(k)"
+    )
+    session.execute("CREATE TABLE target (k BIGINT, r BIGINT)")
+    session.execute(f"BEGIN ISOLATION LEVEL {level}")
+    joined = "SELECT k, l.rowid FROM l JOIN d USING (k) ORDER BY k"
+    for write in ("INSERT INTO l VALUES (7)", "DELETE FROM l WHERE k < 3"):
+        session.execute(write)
+        found, expected = rows(session, joined), rows(session, "SELECT k, rowid FROM l ORDER BY k")
+        assert found == expected
+    session.execute(f"INSERT INTO target {joined}")
+    assert rows(session, "FROM target ORDER BY k") == expected
+    session.execute("UPDATE d SET r = l.rowid FROM l WHERE l.k = d.k")
+    assert rows(session, "FROM d SEMI JOIN l USING (k) ORDER BY k") == expected
+    session.execute("INSERT INTO d SELECT -k, rowid FROM l")
+    assert rows(session, "SELECT -k, r FROM d WHERE k < 0 ORDER BY 1") == expected
+    assert (
+        session.execute("DELETE FROM l WHERE rowid IN (SELECT l.rowid FROM l JOIN d USING (k))").rowcount == 4
+    )
