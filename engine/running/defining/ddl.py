@@ -20,6 +20,7 @@ from ..context import Context
 from ..uncommitted import all_committed
 from .alter import alter, check_alter
 from .comments import comment_on
+from .distributed_tables import check_leaves_no_copy
 from .indexes import create_index, drop_index
 from .objects import create_definition, drop_definition
 from .schemas import drop_schema
@@ -64,6 +65,7 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
         case StatementKind.ALTER:
             return alter(context, sql)
         case _:
+            check_leaves_no_copy(gateway, statement)
             return _drop(context, sql, statement.object_kind, if_exists=statement.if_exists)
 
 

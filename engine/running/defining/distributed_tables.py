@@ -6,8 +6,12 @@ Leaves to others: what the groups do about it (`running/distributed`).
 from __future__ import annotations
 
 from ...catalog.model import Catalog, GroupedTable, Stray, Table
+from ...errors import OperationalError
 from ...gateway.gateway import Gateway
 from ...shards.elsewhere import index_names
+from ...sql.classify import StatementKind
+from ...sql.statement import Statement
+from ...sql.target import name_of_target
 from ..context import Context
 from ..switches import MovedError
 
@@ -17,6 +21,26 @@ def alter_in_groups(context: Context, table: Table, sql: str) -> None:
     if context.group_ddl is None:  # The table became distributed while the statement waited for its lock.
         raise MovedError
     context.group_ddl.alter(table, sql)
+
+
+def uncovers_built_in(gateway: Gateway, statement: Statement) -> bool:
+    """Whether a statement drops a macro that shadows a built-in function."""
+    if statement.kind is not StatementKind.DROP or statement.object_kind not in ("MACRO", "FUNCTION"):
+        return False
+    name = (name_of_target(statement.text) or ("",))[-1].lower()
+    return gateway.has_macro(name) and name in gateway.permissions.native.scalars
+
+
+def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
+    """Refuse such a DROP while a table moves to a group that has none yet, and so would keep its copy."""
+    moving = {group for task in gateway.catalog.resharding.unfinished for group in task.groups}
+    empty = moving.difference(*(one.groups for one in gateway.catalog.grouped.values()))
+    if empty and uncovers_built_in(gateway, statement):
+        raise OperationalError(
+            "cannot drop a macro with the name of a built-in function while a table moves between replication groups",
+            sqlstate="55006",
+            hint="Retry when the resharding has finished.",
+        )
 
 
 def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from ....sql.bodies import definition_kind
 from ....sql.classify import StatementKind
 from ....sql.target import name_of_target
+from ...defining.distributed_tables import uncovers_built_in
 from ...defining.sequences import dependents_of
 from ...switches import MovedError
 from ..connections.sessions import sessions_of
@@ -36,6 +37,8 @@ def affected_tables(context: Context, statement: Statement) -> list[GroupedTable
     name = name_of_target(statement.text) or ("",)
     if kind == "TRIGGER" or statement.is_temporary or gateway.is_elsewhere(name):
         return []
+    if uncovers_built_in(gateway, statement):
+        return list(catalog.grouped.values())
     if _is_about_macro(statement):
         return tables_calling(catalog, name[-1])
     if statement.kind is not StatementKind.DROP:
@@ -108,7 +111,7 @@ class DistributedDdl:
         gateway, sql = self._gateway, self._statement.text
         schema, name = gateway.schema_and_name(name_of_target(sql) or ("",))
         if self._statement.kind is not StatementKind.DROP:
-            check_macro(gateway, name, sql)
+            check_macro(name, sql)
             share_macros(self._context, self._groups, sql)
         change, before = macro_change(schema, name), gateway.catalog.definitions
         pending = [replace(one, change=change) for one in tables]

@@ -2,7 +2,8 @@
 
 A group gets a macro before the first DDL that calls it. When such a macro is replaced or dropped, each of its tables
 has a pending change until its groups agree with the catalog. A copy that no table calls any more is never used, since
-coordinators expand the macros in other statements.
+coordinators expand the macros in other statements. It could shadow a built-in function once its macro is gone, so
+such a macro is dropped in all groups that have tables, and the others drop it before they get a table.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from ....sql.lexer import significant
 from ....sql.references import Sort, references
 from ....sql.target import find_target, name_of_target
 from ....types import quote_identifier
-from ..connections.sessions import GroupSessions, sessions_of
+from ..connections.sessions import GroupSessions, groups_of, sessions_of
 from ..names.own_types import written_out
 from .catalog_sync import made_by, refresh
 
@@ -26,6 +27,10 @@ if TYPE_CHECKING:
     from ...context import Context
 
 _DROP = "DROP MACRO IF EXISTS"
+_COPIES = (
+    "SELECT DISTINCT schema_name, function_name FROM system.main.duckdb_functions()"
+    " WHERE database_name = 'memory' AND schema_name = 'main' AND function_type = 'macro' AND NOT internal"
+)
 
 
 def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
@@ -33,11 +38,23 @@ def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
     gateway, catalog = context.gateway, context.gateway.catalog
     macros = _macros(catalog, _calls(sql)) if gateway.has_macros else []
     for macro in macros:
-        check_macro(gateway, macro.name, macro.sql)
+        check_macro(macro.name, macro.sql)
+    for group in sorted(set(groups).difference(groups_of(context))):
+        _drop_stale(gateway, sessions_of(context), group)
     for macro in macros:
         current = {group for one in tables_calling(catalog, macro.name) for group in one.groups}
         for group in sorted(set(groups) - current):
             _create(gateway, sessions_of(context), group, macro)
+
+
+def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
+    """Drop the copies that shadow built-in functions although their macros are gone."""
+    for schema, name in sessions.execute(group, _COPIES, is_harmless=True).fetchall():
+        is_gone = all(
+            one.key != ("MACRO", schema.lower(), name.lower()) for one in gateway.catalog.definitions
+        )
+        if is_gone and name.lower() in gateway.permissions.native.scalars:
+            sessions.execute(group, macro_change(schema, name).sql).close()
 
 
 def tables_calling(catalog: Catalog, name: str) -> list[GroupedTable]:
@@ -50,15 +67,13 @@ def tables_calling(catalog: Catalog, name: str) -> list[GroupedTable]:
     return list(filter(calls_it, catalog.grouped.values()))
 
 
-def check_macro(gateway: Gateway, name: str, sql: str) -> None:
+def check_macro(name: str, sql: str) -> None:
     """Raise NotSupportedError for a macro that groups cannot have."""
-    if name.lower() in gateway.permissions.native.scalars:
-        reason, hint = "has the name of a built-in function", "Use another name for the macro."
-    elif any(one.sort in (Sort.SEQUENCE, Sort.RELATION) for one in references(significant(sql)).names):
-        reason, hint = "uses a sequence or a table", "Call nextval directly in the column's DEFAULT."
-    else:
-        return
-    raise NotSupportedError(f'a distributed table cannot call macro "{name}", which {reason}', hint=hint)
+    if any(one.sort in (Sort.SEQUENCE, Sort.RELATION) for one in references(significant(sql)).names):
+        raise NotSupportedError(
+            f'a distributed table cannot call macro "{name}", which uses a sequence or a table',
+            hint="Call nextval directly in the column's DEFAULT.",
+        )
 
 
 def macro_change(schema: str, name: str) -> GroupedChange:
@@ -80,10 +95,13 @@ def update_macro(
     """
     schema, name = map(str.lower, name_of_target(change.sql) or ())
     groups, macros, failure = sorted(set(one.groups)), _macros(gateway.catalog, {name}), None
+    is_called = any(other.table.key == one.table.key for other in tables_calling(gateway.catalog, name))
     for group in groups:
-        if all(macro.key[1:] != (schema, name) for macro in macros):
+        if name in gateway.permissions.native.scalars:
+            _drop_stale(gateway, sessions, group)  # Without a copy, even DROP IF EXISTS fails for this name.
+        elif all(macro.key[1:] != (schema, name) for macro in macros):
             sessions.execute(group, change.sql).close()
-        for macro in macros:
+        for macro in macros if is_called else ():
             try:
                 _create(gateway, sessions, group, macro)
             except (DataError, IntegrityError, ProgrammingError) as error:

@@ -61,10 +61,55 @@ def test_a_dropped_macro_stops_writes_until_it_is_back(session, home, groups, tm
         assert rows(session, "SELECT sum(v) FROM t WHERE id >= 5000") == [(20,)]
 
 
-@pytest.mark.parametrize(("name", "body"), [("pi", "3"), ("f", "nextval('q')")])
-def test_a_macro_that_groups_cannot_have_is_refused(session, name, body):
-    run(session, "CREATE SEQUENCE q", f"CREATE MACRO {name}() AS {body}")
-    assert error_of(session, f"ALTER TABLE t ALTER v SET DEFAULT {name}()").sqlstate == "0A000"
+def test_a_macro_that_groups_cannot_have_is_refused(session):
+    run(session, "CREATE SEQUENCE q", "CREATE MACRO f() AS nextval('q')")
+    assert error_of(session, "ALTER TABLE t ALTER v SET DEFAULT f()").sqlstate == "0A000"
+
+
+def test_a_macro_shadows_a_built_in_function_as_on_a_local_table(session):
+    run(session, "CREATE MACRO abs(x) AS system.main.abs(x) + 100")
+    for name, clause in (("l", ""), ("d", "ON GROUPS (east, west)")):
+        columns = "(k INT PRIMARY KEY CHECK (abs(k) > 50), v INT DEFAULT abs(-1), g AS (abs(k)))"
+        run(session, f"CREATE TABLE {name} {columns} {clause}", f"CREATE INDEX {name}_abs ON {name} (abs(k))")
+        run(session, f"INSERT INTO {name} (k) VALUES (-9)", f"INSERT INTO {name} (k) FROM range(5)")
+        run(session, f"UPDATE {name} SET v = abs(v) WHERE abs(k) = 102")
+    query = "SELECT *, abs(k), system.main.abs(k) FROM {} ORDER BY k"
+    assert rows(session, query.format("d"))[0] == (-9, 101, 109, 109, 9)
+    for step in ("BEGIN", "DROP MACRO abs", "ROLLBACK", "DROP MACRO abs", "CREATE MACRO abs(x) AS x + 200"):
+        run(session, step)
+        assert rows(session, query.format("d")) == rows(session, query.format("l")), step
+
+
+@pytest.mark.parametrize("release", ["ALTER TABLE t ALTER v DROP DEFAULT", "DROP TABLE t"])
+def test_no_copy_shadows_a_built_in_function_after_its_macro_is_dropped(session, groups, release):
+    run(
+        session,
+        "CREATE MACRO abs(x) AS 7",
+        "ALTER TABLE t ALTER v SET DEFAULT abs(1)",
+        release,
+        "DROP MACRO abs",
+    )
+    run(session, "CREATE TABLE u (k INT PRIMARY KEY) ON GROUPS (east, west, north)")
+    assert in_groups(groups, "SELECT abs(-1)") == [[(1,)]] * 3
+
+
+def test_no_copy_shadows_a_built_in_function_after_its_schema_is_dropped(session):
+    create = "CREATE TABLE s.u (k INT PRIMARY KEY, g AS (abs(k))) ON GROUPS (east, west)"
+    run(
+        session,
+        "CREATE SCHEMA s",
+        "CREATE MACRO s.abs(x) AS 7",
+        create,
+        "DROP SCHEMA s CASCADE",
+    )
+    run(session, "CREATE SCHEMA s", create, "INSERT INTO s.u (k) VALUES (-1)")
+    assert rows(session, "SELECT g FROM s.u") == [(1,)]
+
+
+def test_a_shadowing_macro_stays_while_a_table_can_move_to_an_empty_group(session):
+    run(session, "CREATE MACRO abs(x) AS 7")
+    run(session, "ALTER TABLE t SHARD BY HASH (id) ON GROUPS (east, west) REVERSIBLE FOR '10min'")
+    assert error_of(session, "DROP MACRO abs").sqlstate == "55006"
 
 
 def test_the_groups_agree_with_the_catalog_after_a_crash(session, home, groups, monkeypatch):
