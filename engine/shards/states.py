@@ -28,6 +28,14 @@ def has_states(columns: Sequence[Column]) -> bool:
     return any(map(_is_state, columns))
 
 
+def not_distributable() -> NotSupportedError:
+    """The error for states that would lose their type between nodes, which exchange only their values."""
+    return NotSupportedError(
+        "CREATE TABLE AS cannot store aggregate states if it creates or reads a distributed table",
+        hint="Store finalize(…) of the states, or create a local table WITH NO DATA and INSERT them into it.",
+    )
+
+
 def _is_state(column: Column) -> bool:
     """A value of an enum, or a field of a struct, may be called so too."""
     if STATE not in column.type:

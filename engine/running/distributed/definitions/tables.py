@@ -28,6 +28,7 @@ from ....participants.lookup import participant_of
 from ....results.result import Result
 from ....sharding import Strategy
 from ....shards.names import user_table
+from ....shards.states import not_distributable
 from ....sql.clauses import CreateTable, ShardClause, parse_create_table
 from ....sql.declared_types import as_duckdb
 from ....sql.fingerprint import number_parameters
@@ -121,6 +122,8 @@ def _check(made: CreateTable, groups: Sequence[str]) -> None:
 def _create(context: Context, creation: Creation, table: Table, groups: tuple[str, ...]) -> int | None:
     """Create the table, and fill it if there is a query: the number of rows then."""
     gateway, made, strategy = context.gateway, creation.create, table.strategy
+    if creation.pattern is not None:
+        raise not_distributable()
     if strategy.kind != "reference" and strategy.shard_count < len(groups):
         raise ProgrammingError(
             f"the clause defines {strategy.shard_count} shards, too few for {len(groups)} replication groups",

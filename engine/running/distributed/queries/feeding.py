@@ -18,6 +18,7 @@ from ....gateway.connections.unions import has_union
 from ....results.opening import exactly
 from ....results.result import Result
 from ....results.row_source import BATCH_ROWS
+from ....shards.states import has_states, not_distributable
 from ....sql.classify import StatementKind
 from ....sql.copy_to import parse_copy_to
 from ....sql.fingerprint import number_parameters
@@ -37,6 +38,10 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
     fed = _copy(statement, parameters) if is_copy else take_apart(context, statement, parameters)
     if fed is None:
         raise InternalError(f"{statement.kind.value.upper()} reads distributed tables but has no query")
+    if statement.kind is StatementKind.CREATE_TABLE:
+        with context.binder.given(fed.query_parameters) as binder:
+            if has_states(binder.describe(fed.query) or ()):
+                raise not_distributable()
     columns, result = carried_answer(
         context, fed.query, fed.query_parameters, partial(context.run_for, exactly)
     )
