@@ -270,6 +270,7 @@ def unqualified_catalog(file: File) -> Iterator[str]:
         "outline",
         "sqlalchemy_reflection",
         "catalog_sync",
+        "showing",
         "temporaries",
     }
     shows_users |= "pg_catalog" in file.place.parts

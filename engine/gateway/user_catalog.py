@@ -125,7 +125,8 @@ FUNCTIONS = {
         SELECT t.database_name AS home, t.table_oid AS home_oid,
         v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS kept_keys,
         CASE t.database_name WHEN '{elsewhere.DATABASE}'
-            THEN coalesce({_ROW_COUNTS}[[lower(t.schema_name), lower(t.table_name)]], 0)
+            THEN coalesce((SELECT c.size FROM {_ROW_COUNTS} AS c
+                WHERE c.folded_schema = lower(t.schema_name) AND c.folded_name = lower(t.table_name)), 0)
             ELSE CAST(sum(t.estimated_size) OVER same_table AS BIGINT) END AS estimated_size
         FROM system.main.duckdb_tables() AS t
         JOIN system.main.duckdb_views() AS v
@@ -215,8 +216,9 @@ def show_settings(connection: duck.Connection, values: Mapping[str, str]) -> Non
 
 def row_counts_sql(counts: Mapping[tuple[str, str], int]) -> str:
     """The statement after which `duckdb_tables()` shows these sizes of distributed tables."""
-    entries = ", ".join(f"[{', '.join(map(quote_string, key))}]: {count}" for key, count in counts.items())
-    return f"CREATE OR REPLACE MACRO {_ROW_COUNTS} AS CAST(MAP {{{entries}}} AS MAP(VARCHAR[], BIGINT))"
+    rows = "".join(f", ({', '.join(map(quote_string, key))}, {count})" for key, count in counts.items())
+    query = f"FROM (VALUES ('', '', 0){rows}) AS counts(folded_schema, folded_name, size)"
+    return f"CREATE OR REPLACE MACRO {_ROW_COUNTS} AS TABLE {query}"
 
 
 def _table_macro(name: str, query: str) -> str:

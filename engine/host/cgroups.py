@@ -1,6 +1,6 @@
 """The control groups of Linux that this process is in: of its container, and those above, in versions 1 and 2.
 
-Leaves to others: what their files mean (`memory_room.py`, `processor_room.py`).
+Leaves to others: what their files mean (`memory.py`, `cpu.py`).
 """
 
 from __future__ import annotations

@@ -25,6 +25,7 @@ class Watch:
 
     def __init__(self, tables: Mapping[tuple[str, str], int]) -> None:
         self._numbers = {("rows", *name): number for name, number in tables.items()}
+        self.tables = tables
         self._written: dict[int, set[Hashable] | None] = {}
         self._lock = threading.Lock()
         self.is_whole = True
@@ -55,6 +56,10 @@ class Watches:
     def __init__(self) -> None:
         self.all: tuple[Watch, ...] = ()
         self._lock = threading.Lock()
+
+    def covers(self, table: tuple[str, str]) -> bool:
+        """Whether the writes of a table are being copied."""
+        return any(table in watch.tables for watch in self.all)
 
     def begin(self, tables: Mapping[tuple[str, str], int]) -> Watch:
         """One more."""

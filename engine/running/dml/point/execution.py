@@ -126,6 +126,8 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
     if plan.output and (context.kept or _needs_arrow(context, plan, sql)):
         return "the session wants the result in a form that only DuckDB gives"
     transactions = context.connections.transactions
+    if plan.verb != "SELECT" and transactions.shared.watches.covers(plan.table.table.key):
+        return "resharding is copying the table, and could not catch up"
     if (transaction := transactions.current) is None:
         return ""
     if transaction.state is not State.ACTIVE or transaction.failure is not None or transactions.is_remote:

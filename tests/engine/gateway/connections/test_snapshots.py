@@ -89,6 +89,7 @@ def test_only_a_statement_that_looks_at_a_shard_makes_changes_there_again(
     one, beside = next(pair for pair in combinations(homes, 2) if homes[pair[0]] == homes[pair[1]])
     other = next(key for key in homes if homes[key] != homes[one])
     add = "UPDATE t SET v = v + 1 WHERE k = ?"
+    session.execute("SET fast_path = off")  # A write set has no snapshot, and is never rebuilt.
     session.execute("CREATE TABLE log (k INT) SHARD BY EVENLY")
     with database.session() as second:
         for key in (one, other, beside):  # From now on these are of known shapes.

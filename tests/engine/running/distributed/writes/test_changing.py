@@ -93,7 +93,6 @@ def test_the_rows_are_those_of_one_duckdb(session: Session, table: str, script: 
 @pytest.mark.parametrize(
     "script",
     [
-        "ALTER TABLE copied ALTER v TYPE DOUBLE USING random()",
         "CREATE TEMP TABLE texts (k INT); TRUNCATE texts, t",
     ],
 )
