@@ -195,6 +195,7 @@ def test_settings_of_our_own_are_read_like_others(database: Database, session: S
         "default_transaction_read_only": "on",
         "default_table_strategy": "reference",
         "consistency": "weak",
+        "fast_path": "verify",
         "result_cache": "off",
         "result_cache_size": "64MB",
         "slow_query_values": "masked",

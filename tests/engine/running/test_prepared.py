@@ -142,6 +142,7 @@ def test_a_statement_that_could_not_run_is_not_prepared(
 @pytest.mark.internals
 def test_a_statement_by_key_goes_to_one_shard(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     session.execute("PREPARE p AS SELECT v FROM t WHERE k = $1")
+    session.execute("SET fast_path = off")  # The row cache would answer without a connection.
     asked: list[int] = []
     shard = session.context.connections.shard
 
