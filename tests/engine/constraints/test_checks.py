@@ -324,7 +324,7 @@ def test_rows_that_wait_for_duckdb_are_checked_too(session: Session, end: str) -
     session.execute("INSERT INTO d VALUES (?, ?)", [1, 1])  # From now on its shape is known.
     session.execute("BEGIN")
     session.execute("INSERT INTO d VALUES (?, ?)", [2, 9])
-    assert session.context.connections.transactions.explicit.held
+    assert session.context.connections.transactions.explicit.write_sets
     assert error_of(session, end).sqlstate == "23503"
 
 

@@ -130,9 +130,7 @@ def test_an_import_makes_them_behind_the_rows(session: Session, tmp_path: Path) 
 
 
 @pytest.mark.internals
-def test_they_stay_when_rows_get_another_place_but_not_in_groups(
-    database: Database, session: Session
-) -> None:
+def test_they_stay_when_rows_get_another_place(database: Database, session: Session) -> None:
     session.execute("INSERT INTO t VALUES (1, 1)")
     session.execute("CREATE TRIGGER h AFTER INSERT ON t INSERT INTO s.log VALUES (0, 0)")
     for table in ("t", "s.log"):
@@ -142,10 +140,12 @@ def test_they_stay_when_rows_get_another_place_but_not_in_groups(
     with Database.open(shards=1) as group:
         database.gateway.groups = InProcess({"east": group})
         for sql in (
-            "ALTER TABLE t SHARD BY HASH (id) ON GROUPS (east)",
-            "ALTER TABLE s.log SHARD BY HASH (id) ON GROUPS (east)",
             "CREATE OR REPLACE TABLE s.log (id INTEGER) SHARD BY HASH (id) ON GROUPS (east)",
             "CREATE OR REPLACE TABLE s.log SHARD BY HASH (v) AS FROM s.log",
         ):
             assert error_of(session, sql).sqlstate in ("0A000", "2BP01"), sql
+        for table in ("t", "s.log"):
+            session.execute(f"ALTER TABLE {table} SHARD BY HASH (id) ON GROUPS (east)").fetchall()
+        session.execute("UPDATE t SET v = 3")
+        assert rows(session, "SELECT v FROM s.log ORDER BY v") == [(2,), (3,)]
         assert len(rows(session, LISTED)) == 2
