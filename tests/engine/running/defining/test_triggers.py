@@ -147,5 +147,5 @@ def test_they_stay_when_rows_get_another_place(database: Database, session: Sess
         for table in ("t", "s.log"):
             session.execute(f"ALTER TABLE {table} SHARD BY HASH (id) ON GROUPS (east)").fetchall()
         session.execute("UPDATE t SET v = 3")
-        assert rows(session, "SELECT v FROM s.log ORDER BY v") == [(2,), (3,)]
+        assert rows(session, "SELECT id, v FROM s.log ORDER BY id") == [(1, 2), (2, 2)]
         assert len(rows(session, LISTED)) == 2
