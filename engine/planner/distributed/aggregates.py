@@ -14,6 +14,7 @@ from .expressions import NOT_DISTINCT, Column, Expr, Trait, cast, compare, is_ke
 from .operators import Aggregate, Call, Extend, Node
 from .placement import Placed, Placement, Planning, Scheme
 
+_SLIGHTLY_MORE = 1.25
 _FEW_GROUPS = 100
 """Fewer than this do not spread evenly over the places."""
 _ZERO_WITHOUT_ROWS = frozenset({"count", "count_star", "regr_count", "approx_count_distinct"})
@@ -49,6 +50,10 @@ def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_fi
         needed = node.needs(frozenset())
         return _local(node, planning.together(child, node.common_keys, needed, reason, is_final=is_final))
     partial = Placed(phases.first(child.node, node.keys), child.placement)
+    if _gains_nothing(planning, node, child, partial, is_final=is_final):
+        reason = "nearly every row is a group of its own"
+        needed = node.needs(frozenset())
+        return _local(node, planning.together(child, node.keys, needed, reason, is_final=is_final))
     final = replace(node, child=partial.node, calls=phases.final)
     needed, reason = partial.node.columns, "partial aggregates are merged"
     if (key := _distinct_key(planning, node, phases, partial, is_final=is_final)) is not None:
@@ -61,6 +66,22 @@ def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_fi
             final, planning.together(partial, node.common_keys, needed, reason, is_final=is_final)
         )
     return merged.extended(phases.results)
+
+
+def _gains_nothing(
+    planning: Planning, node: Aggregate, child: Placed, partial: Placed, *, is_final: bool
+) -> bool:
+    """Whether the first phase would build a large hash table, only to move as much as without it."""
+    if node.sets or not any(map(is_key, node.keys)) or node.traits:
+        return False
+    if not planning.is_large(partial.node, partial.node.columns, is_final=is_final):
+        return False
+    estimator = planning.estimator
+    whole, reduced = (
+        estimator.bytes(child.node, node.needs(frozenset())),
+        estimator.bytes(partial.node, partial.node.columns),
+    )
+    return whole < _SLIGHTLY_MORE * reduced and estimator.is_nearly_unique(child.node, node.keys)
 
 
 def _local(node: Aggregate, child: Placed) -> Placed:

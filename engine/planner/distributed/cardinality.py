@@ -8,7 +8,7 @@ Promises: an estimate only chooses among plans with the same result.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from math import prod
+from math import inf, prod
 
 from ...types import quote_identifier
 from .environment import Statistics
@@ -44,6 +44,10 @@ from .operators import (
 
 _SELECTIVITY = {EQUAL: 0.1, "IN": 0.2, NOT_NULL: 0.95, "!=": 0.9}
 _OTHER_SELECTIVITY = 0.4
+_NEARLY_ALL = 0.7
+"""Distinct values are counted approximately."""
+_FEW = 0.25
+"""Fewer combinations than this share of the rows need no second estimate, which takes another sample."""
 _UNNESTED_ROWS = 4
 _UNKNOWN_ROWS = 1000
 _SMALL_TABLE_ROWS = 200_000
@@ -87,6 +91,29 @@ class Estimator:
         if (node, wanted) not in self._distinct:
             self._distinct[node, wanted] = max(1.0, self._combinations(node, wanted))
         return self._distinct[node, wanted]
+
+    def is_nearly_unique(self, node: Node, expressions: Iterable[Expr]) -> bool:
+        """Whether a sample of one table shows that few rows agree in these values.
+
+        `distinct` is no evidence of that: it overrates values of several tables that depend on each other.
+        """
+        wanted = {uncast(one) for one in expressions if not one.traits}
+        match node:
+            case Scan():
+                found = self._measured(node, wanted, "") if wanted else None
+                return found is not None and found >= _NEARLY_ALL * self.rows(node)
+            case Filter():
+                return self.is_nearly_unique(node.child, wanted)
+            case Extend():
+                return self.is_nearly_unique(node.child, (substitute(one, node.values) for one in wanted))
+            case Join() if node.kind.is_left_driven:
+                facts, dimension, keys = self._sides(node)
+                own = [one for one in wanted if one.columns and one.columns <= facts.columns]
+                others = [one for one in wanted if one.columns and one.columns <= dimension.columns]
+                if others and node.kind is JoinKind.INNER and self._identifies(dimension, others):
+                    own += keys
+                return _NEARLY_ALL * self.rows(node) <= self.rows(facts) and self.is_nearly_unique(facts, own)
+        return False
 
     def matching_share(self, join: Join) -> float:
         """The share of the rows of a join's left input whose keys the right input has."""
@@ -177,7 +204,30 @@ class Estimator:
             for key in node.keys:
                 if wanted <= {uncast(key.left), uncast(key.right)}:
                     return min(self.distinct(node.left, [key.left]), self.distinct(node.right, [key.right]))
-        return prod(counts) * (1 << len(own))
+        independent = prod(counts) * (1 << len(own))
+        if isinstance(node, Join) and not own and independent > _FEW * self.rows(node):
+            return min(independent, self._through_keys(node, wanted))
+        return independent
+
+    def _through_keys(self, join: Join, wanted: frozenset[Expr]) -> float:
+        """A bound on the combinations in a join with a dimension, whose values follow from the keys of the facts.
+
+        It sees what independence misses: a customer's purchases are on few dates, though the date is another table's.
+        """
+        facts, dimension, keys = self._sides(join)
+        others = [one for one in wanted if not one.columns <= facts.columns]
+        if not others or not self._identifies(dimension, keys.values()):
+            return inf
+        return self.distinct(facts, [*wanted.difference(others), *keys]) * self.rows(join) / self.rows(facts)
+
+    def _sides(self, join: Join) -> tuple[Node, Node, dict[Expr, Expr]]:
+        """The input that drives a join, the other one, and the other's key for each of the first one's."""
+        if join.kind is JoinKind.INNER and self.rows(join.right) > self.rows(join.left):
+            return join.right, join.left, {key.right: key.left for key in join.keys}
+        return join.left, join.right, {key.left: key.right for key in join.keys}
+
+    def _identifies(self, node: Node, values: Iterable[Expr]) -> bool:
+        return self.distinct(node, values) >= _NEARLY_ALL * self.rows(node)
 
     def _is_small(self, scan: Scan) -> bool:
         return self.rows(scan) <= _SMALL_TABLE_ROWS

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from unittest.mock import patch
 
 import pytest
 
 from duckraft.engine.errors import Error
 from duckraft.engine.planner.plan import MoveKind
+from duckraft.engine.running.distributed.queries.sampling import Samples
 from tests.engine.planner.distributed import statements
 from tests.engine.planner.distributed.checking import check, estimated, misestimated
 from tests.engine.running.distributed.both import Both, opened
@@ -130,3 +132,49 @@ def test_one_shuffle_serves_all_operators_that_share_a_key_with_many_values(both
     for values, shuffles in ((10_000, 1), (3, 2)):
         with estimated({"a": 10**9}, {"s": values, "d": 10**7}):
             assert len(check(both, sql).moves()) == shuffles
+
+
+def test_rows_are_aggregated_before_they_move_unless_nearly_each_is_a_group(both: Both) -> None:
+    sql = "SELECT s, d, count(*) FROM a GROUP BY s, d"
+    for values, is_aggregated in ((10**5, True), (10**7, False)):
+        with estimated({"a": 10**9}, {"s": 100, "d": values}):
+            (move,) = check(both, sql).moves()
+        assert ("GROUP BY" in move.source.sql(str)) == is_aggregated
+
+
+@pytest.fixture
+def visits(both: Both) -> Both:
+    both.create("visits", "(id INT, who INT, day INT)", "SHARD BY HASH (id) ON GROUPS (east, west, north)")
+    both.create("people", "(pid INT, name VARCHAR)", "SHARD BY HASH (pid) ON GROUPS (east, west, north)")
+    both.create("days", "(did INT, label VARCHAR)", "REFERENCE ON GROUPS (east, west, north)")
+    both.change("INSERT INTO visits SELECT range, range % 7, range % 5 FROM range(100)")
+    both.change("INSERT INTO people SELECT range, range % 3 FROM range(7)")
+    both.change("INSERT INTO days SELECT range, range % 2 FROM range(5)")
+    return both
+
+
+@pytest.mark.parametrize(("labels", "is_aggregated"), [(1000, False), (500, True)])
+def test_only_a_dimensions_unique_column_stands_for_its_key(
+    visits: Both, labels: int, is_aggregated: bool
+) -> None:
+    sql = "SELECT who, label, count(*) FROM visits JOIN days ON day = did GROUP BY ALL"
+    distinct = {"who": 10**7, "day": 1000, "did": 1000, "label": labels}
+    with estimated({"visits": 10**9, "days": 1000}, distinct):
+        (move,) = check(visits, sql).moves()
+    assert ("GROUP BY" in move.source.sql(str)) == is_aggregated
+
+
+def test_facts_that_repeat_a_dimensions_key_are_aggregated_before_they_move(visits: Both) -> None:
+    sql = "SELECT DISTINCT name, label FROM visits JOIN days ON day = did JOIN people ON who = pid"
+    distinct = {"who": 10**7, "day": 1000, "did": 1000, "label": 1000, "pid": 10**8, "name": 10**7}
+    with (
+        estimated({"visits": 10**9, "days": 1000, "people": 10**9}, distinct),
+        patch.object(
+            Samples,
+            "distinct",
+            lambda _self, _table, values, _: max(distinct[one.strip('"')] for one in values),
+        ),
+    ):
+        first, *_ = check(visits, sql).moves()
+    assert "visits" in (text := first.source.sql(lambda table: table.name))
+    assert "GROUP BY" in text
