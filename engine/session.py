@@ -35,7 +35,7 @@ from .running.dml.handing_in import handed_in
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
 from .running.permitting import permission
-from .running.reading import queries
+from .running.reading import fragments, queries
 from .running.settings import keep
 from .sql import nesting
 from .sql.dialect import Dialect
@@ -227,6 +227,10 @@ class Session:
         context = self.context
         if rows is None and not context.kept:
             return context.run(sql, parameters)
+        if rows is not None and self.client.node:
+            if isinstance(received := fragments.receive_rows(context, sql, rows), Result):
+                return received
+            rows = received
         run = partial(context.run, sql, parameters)
         return invalidation.run_by_policy(
             context, sql, run if rows is None else partial(handed_in, context, rows, run)

@@ -20,6 +20,31 @@ NUMBERED = '"duckraft with rowid"'
 LOCKED = " /* rows locked */"
 """After the first word of DML: the transaction holds the locks of all rows that it writes."""
 
+PLANNED = " /* planned */"
+"""After SELECT: a fragment, which runs as it is over all shards. After HOLD: only fragments follow."""
+
+BOUND = " /* bound */"
+"""After PLANNED: the fragment was written from a bound plan, so it names no macro, view, file or system table."""
+
+PLAIN_TYPES = " /* plain types */"
+"""After BOUND: Arrow takes the types of the result as they are, so it need not be bound twice to check them."""
+
+MOVED_ROWS = "CREATE /* moved rows */"
+"""Begins a CREATE TEMP TABLE of a bound plan, in a transaction that only reads and that ends with ROLLBACK."""
+
+BROADCAST = " /* broadcast */"
+"""Ends a statement with MOVED_ROWS: the planner has found these rows to be the smaller input of a join."""
+
+
+def marked(sql: str, *markers: str) -> str:
+    """A statement with markers after its first word."""
+    return sql.replace(" ", f"{''.join(markers)} ", 1)
+
+
+def reads_moved_rows(sql: str) -> bool:
+    """Whether a statement is a fragment that reads the temporary table of a move."""
+    return sql.startswith(f"SELECT{PLANNED}") and 'temp."move_' in sql
+
 
 def is_coordinator(gateway: Gateway, client: Client) -> bool:
     """Whether a session may use these: that of a node in a group, which has neither roles nor groups of its own."""

@@ -41,10 +41,10 @@ class OfferedRows:
         self._is_closed = False
 
     def fill(self, schema: pa.Schema, batches: Iterable[tuple[int, pa.RecordBatch]]) -> None:
-        """Keep these rows, each batch in the part of its number. Raises errors.Error."""
+        """Keep these rows, which are `without_views`, each batch in the part of its number. Raises errors.Error."""
         self._empty = packed(without_views(empty_batch(schema)))
         for part, batch in batches:
-            for rows in parts(without_views(batch)):
+            for rows in parts(batch):
                 piece = packed(rows)
                 self.rows += rows.num_rows
                 self.bytes += len(piece)

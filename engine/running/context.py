@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from ..results.opening import WantsArrow
     from ..results.result import Result
     from ..sql.search_path import SearchPath
+    from ..storage.buffered import RowBuffer
     from ..transactions.commit_holds import Hold
     from ..transactions.transaction import Transaction
     from ..types import Parameters
@@ -78,6 +79,8 @@ class Context:
     """Runs SUBSCRIBE, which needs higher layers; set by the session."""
     group_ddl: GroupDdl | None = None
     """Set by the coordinator while DDL that affects distributed tables runs."""
+    moved_rows: tuple[Transaction | None, RowBuffer] | None = None
+    """In a group: the last transaction that has received rows of a move, and its memory for them."""
 
     def __init__(
         self,

@@ -167,6 +167,8 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
 
         if has_locking_subquery(statement):
             return run_locking_subquery(context, statement, parameters)
+    if context.client.node:
+        statement = fragments.recognized(context, statement)
     outer = context.begun
     try:
         while True:
@@ -344,6 +346,12 @@ def _run_checked(context: Context, statement: Statement, parameters: Parameters)
     sql = statement.written
     if sql in _OF_NODES and (answer := _answer_node(context, sql, parameters)) is not None:
         return answer
+    if (
+        context.client.node
+        and not parameters
+        and (answer := fragments.run_fragment(context, sql)) is not None
+    ):
+        return answer
     if len(sql) >= listed_rows.SHORTEST_TEXT and not parameters:
         result = listed_rows.run_listed(
             context,
@@ -424,8 +432,6 @@ def _run_alone(context: Context, statement: Statement, parameters: Parameters) -
 
 def _run_anew(context: Context, statement: Statement, parameters: Parameters) -> Result:
     sql = statement.written
-    if sql.startswith(fragments.MOVED_ROWS) and (kept := fragments.keep_moved_rows(context, sql)) is not None:
-        return kept
     is_hidden = bool(context.temporaries) and temporary.hides(context, sql)
     if not is_hidden:
         known = _run_known(context, statement, parameters)

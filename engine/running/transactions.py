@@ -77,7 +77,9 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
                 context, duration_ms / 1000, is_for_fragments=is_planned(context, statement.written)
             )
         case HoldSnapshot(is_on):
-            return _hold_snapshot(context, is_on=is_on)
+            return _hold_snapshot(
+                context, is_on=is_on, is_for_fragments=is_planned(context, statement.written)
+            )
 
 
 def _begin(context: Context, modes: Modes) -> Result:
@@ -317,7 +319,7 @@ def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool
     return Result((Column("prepared", "VARCHAR"),), "HOLD COMMITS", rows=[(name,) for name in names])
 
 
-def _hold_snapshot(context: Context, *, is_on: bool) -> Result:
+def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> Result:
     """HOLD SNAPSHOT: have the queries of the open transaction see what is committed now. Raises errors.Error."""
     transactions, verb = context.connections.transactions, "HOLD SNAPSHOT"
     transaction = _open_transaction(context, verb)
@@ -329,7 +331,7 @@ def _hold_snapshot(context: Context, *, is_on: bool) -> Result:
     elif transaction.isolation is not Isolation.SERIALIZABLE:  # Its locks keep what it reads as it is.
         transactions.lock_catalog(reads=True)
         transactions.write_sets.spill()
-        transactions.snapshots.hold_now(transaction)
+        transactions.snapshots.hold_now(transaction, is_gateway_only=is_for_fragments)
     return Result((), verb)
 
 

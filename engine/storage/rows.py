@@ -146,6 +146,8 @@ def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
     """As `compact`, but types that only a field tells stay what they are."""
     import pyarrow as pa
 
+    if not any(kind in (pa.string_view(), pa.binary_view()) for kind in batch.schema.types):
+        return batch
     columns = compact(batch).columns
     fields = [field.with_type(column.type) for field, column in zip(batch.schema, columns, strict=True)]
     return pa.RecordBatch.from_arrays(columns, schema=pa.schema(fields))
@@ -162,6 +164,34 @@ def unpacked(stream: Piece) -> Iterator[pa.RecordBatch]:
 
     with pa.ipc.open_stream(pa.py_buffer(stream)) as reader:
         yield from reader
+
+
+def coalesced(batches: Iterable[pa.RecordBatch], most_rows: int, most_bytes: int) -> Iterator[pa.RecordBatch]:
+    """Batches of one schema, joined until they have about so many rows or bytes. None of them is empty."""
+    waiting: list[pa.RecordBatch] = []
+    rows = size_bytes = 0
+    for batch in batches:
+        more_bytes = batch.get_total_buffer_size()
+        if rows and size_bytes + more_bytes > most_bytes:
+            yield _joined(waiting)
+            rows = size_bytes = 0
+        waiting.append(batch)
+        rows += batch.num_rows
+        size_bytes += more_bytes
+        if rows >= most_rows:
+            yield _joined(waiting)
+            rows = size_bytes = 0
+    if rows:
+        yield _joined(waiting)
+
+
+def _joined(waiting: list[pa.RecordBatch]) -> pa.RecordBatch:
+    """Some batches as one. They are taken out of the list, so that their memory is free while that is at work."""
+    import pyarrow as pa
+
+    whole = pa.concat_batches(waiting) if len(waiting) > 1 else waiting[0]
+    waiting.clear()
+    return whole
 
 
 def parts(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:

@@ -81,16 +81,16 @@ class SessionSnapshots:
         """Take the snapshot of a transaction that will read at the gateway alone, which is a fraction of the work."""
         self._hold(transaction, is_gateway_only=True)
 
-    def hold_now(self, transaction: Transaction) -> None:
+    def hold_now(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
         """Have the queries that follow see what is committed now, and the transaction's own. Raises errors.Error.
 
-        Commits may be held meanwhile, so what takes long is left to `catch_up`.
+        Commits may be held meanwhile, so what takes long is left to `catch_up`. is_gateway_only: as `hold_for_gateway`.
         """
         self._end_held("COMMIT")
         if transaction.snapshot is not None:
             self._shared.snapshots.let_go(transaction.snapshot)
             transaction.snapshot = None
-        self._hold(transaction)
+        self._hold(transaction, is_gateway_only=is_gateway_only)
 
     def take_anew(self, transaction: Transaction) -> None:
         """Give a REPEATABLE READ transaction newer snapshots, since DuckDB cannot undo a part of what it did on the old

@@ -43,6 +43,11 @@ def are_plain(columns: Sequence[Column]) -> bool:
     return not nests_too_deep(columns) and not any(_CHECKED.search(column.type) for column in columns)
 
 
+def are_changed(columns: Sequence[Column]) -> bool:
+    """Whether Arrow brings one of these columns as another type."""
+    return any(_CHANGED.search(_QUOTED.sub("", column.type)) for column in columns)
+
+
 def leaving(columns: Sequence[Column]) -> str:
     """A select list of these columns as they leave their shard."""
     return ", ".join(_leaving(column) for column in columns)
@@ -63,5 +68,4 @@ def _arrived(column: Column, state: str | None) -> str:
     name = quote_identifier(column.name)
     if state is not None:
         return f"{state.format(name)} AS {name}"
-    changed = _CHANGED.search(_QUOTED.sub("", column.type))
-    return f"{unions.arriving(name, column.type)} AS {name}" if changed else name
+    return f"{unions.arriving(name, column.type)} AS {name}" if are_changed([column]) else name

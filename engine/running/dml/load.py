@@ -25,7 +25,7 @@ from ...sharding import SpreadStrategy
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...storage.arriving import arriving
-from ...storage.rows import CHUNK_BYTES, ROWS_NAME
+from ...storage.rows import CHUNK_BYTES, ROWS_NAME, coalesced
 from ...threads import start_thread
 from ..reading.memory import limit_bytes
 from .job import Load, Loaded, no_shard
@@ -157,31 +157,9 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
 def _arrow(reader: duck.Connection, job: Load, sql: str, batch_bytes: int) -> Iterator[pa.RecordBatch]:
     """The rows of a query as Arrow batches of about `BATCH_ROWS` or `batch_bytes`, none of them empty."""
     most_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
-    waiting: list[pa.RecordBatch] = []
-    rows = size_bytes = 0
     parameters = parameters_in(sql, job.parameters)
-    for batch in duck.arrow_stream(reader, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True):
-        more_bytes = batch.get_total_buffer_size()
-        if rows and size_bytes + more_bytes > most_bytes:
-            yield _joined(waiting)
-            rows = size_bytes = 0
-        waiting.append(batch)
-        rows += batch.num_rows
-        size_bytes += more_bytes
-        if rows >= BATCH_ROWS:
-            yield _joined(waiting)
-            rows = size_bytes = 0
-    if rows:
-        yield _joined(waiting)
-
-
-def _joined(waiting: list[pa.RecordBatch]) -> pa.RecordBatch:
-    """Some batches as one. They are taken out of the list, so that their memory is free while that is at work."""
-    import pyarrow as pa
-
-    whole = pa.concat_batches(waiting) if len(waiting) > 1 else waiting[0]
-    waiting.clear()
-    return whole
+    batches = duck.arrow_stream(reader, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True)
+    yield from coalesced(batches, BATCH_ROWS, most_bytes)
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:

@@ -1,93 +1,143 @@
-"""Statements that a coordinator has generated for a group, which need less work there than a user's.
+"""Runs the fragments of a distributed query in a group, with less work than a user's statement needs.
 
-They have a comment behind their first word, which nodes of earlier versions ignore.
+The coordinator has checked and planned them, and says so by markers (`participants/markers.py`). They are valid SQL
+without those, and take the path of any statement where the transaction has written or memory is short.
+Promises: only a coordinator's markers count. A user's statement that another node forwards gains nothing by them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import re
 from typing import TYPE_CHECKING
 
-from ...participants.markers import NUMBERED
+from ...lazy import regex
+from ...participants.markers import (
+    BOUND,
+    BROADCAST,
+    MOVED_ROWS,
+    NUMBERED,
+    PLAIN_TYPES,
+    PLANNED,
+    is_coordinator,
+)
+from ...results.opening import Opening, exactly, plainly
 from ...results.result import Result
 from ...shards.binding import projection_sql
 from ...sql.isolation import Isolation
-from ...sql.lexer import Kind, Lexeme, significant
+from ...sql.statement import Statement
 from ...storage import duck
+from ...storage.rows import HANDED_IN
 from ..context import Context
+from .memory import limit_bytes, needs_funnels
 from .row_numbers import with_rowids
 
 if TYPE_CHECKING:
+    import pyarrow as pa
+
     from ...catalog.model import Catalog
 
-_PLANNED, _PLAIN = " /* planned */", " /* plain types */"
-_MARKED = (f"SELECT{_PLANNED}", f"HOLD{_PLANNED}")
-MOVED_ROWS = "CREATE /* moved rows */"
-"""Begins a CREATE TEMP TABLE in a transaction that only reads, and that ends with ROLLBACK."""
+_BOUND_QUERY = f"SELECT{PLANNED}{BOUND}"
+_QUERY, _CREATE = Statement("SELECT 1"), Statement("CREATE OR REPLACE TEMP TABLE moved AS SELECT 1")
 
+_NAME = '(?:"[^"]*")+'
+_PROJECTION = regex(rf"\(SELECT ({_NAME}(?:, {_NAME})*) FROM ({_NAME})\.({_NAME})\)|'[^']*'|{_NAME}")
+"""Or a string or a name, which may contain the text of one. A bound plan has no other kind of quotes."""
+_UNCHANGED_ROWS = regex(
+    rf'{re.escape(MOVED_ROWS)} OR REPLACE TEMP TABLE temp\."([^"]*)" AS SELECT \* FROM "{HANDED_IN}"'
+    rf"({re.escape(BROADCAST)})?"
+)
+_BROADCAST_SHARE = 1 / 16
+"""Of its rows, what DuckDB is told that a broadcast has, so that it builds the hash table of a join from them.
 
-def as_planned(sql: str, *, is_plain: bool = False) -> str:
-    """A SELECT that is to run as it is over the group's shards, or a HOLD COMMITS that only such queries follow.
-
-    is_plain: Arrow takes the types of its result as they are, so that the group need not bind it to check them.
-    """
-    return sql.replace(" ", f"{_PLANNED}{_PLAIN if is_plain else ''} ", 1)
+It underrates a fact table behind a filtered dimension, and would hash that: TPC-DS query 7 then takes twice as long."""
 
 
 def is_planned(context: Context, sql: str) -> bool:
-    """Whether a coordinator has marked a statement with `as_planned`."""
-    return sql.startswith(_MARKED) and bool(context.client.node)
+    """Whether a coordinator has marked a statement as PLANNED."""
+    return sql.startswith((f"SELECT{PLANNED}", f"HOLD{PLANNED}")) and _is_from_coordinator(context)
 
 
-def has_plain_types(context: Context, sql: str) -> bool:
-    """Whether a coordinator has said so with `as_planned`."""
-    return sql.startswith(f"SELECT{_PLANNED}{_PLAIN}") and bool(context.client.node)
+def recognized(context: Context, statement: Statement) -> Statement:
+    """The same statement, which need not be lexed to tell its kind if it is a fragment of a bound plan."""
+    sql = statement.written
+    if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _is_from_coordinator(context):
+        return statement
+    return (_CREATE if sql.startswith(MOVED_ROWS) else _QUERY).in_words(sql)
 
 
-def reads_moved_rows(sql: str) -> bool:
-    """Whether a statement is a fragment that reads the temporary table of a move."""
-    return sql.startswith(_MARKED) and 'temp."move_' in sql
+def run_fragment(context: Context, sql: str) -> Result | None:
+    """Run a fragment of a bound plan on the session's snapshot; None if it needs the path of any statement.
+
+    Raises errors.Error.
+    """
+    if not sql.startswith((_BOUND_QUERY, MOVED_ROWS)) or not _enter_snapshot(context):
+        return None
+    connection = context.connections.gateway
+    text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
+    if sql.startswith(MOVED_ROWS):
+        # It goes with the snapshot. Tracking a temporary table would take four listings of the catalog.
+        ((count,),) = duck.rows(connection, text)
+        return _created(count)
+    if needs_funnels(context, sql):
+        return None
+    is_plain = context.wants_arrow == exactly and sql.startswith(_BOUND_QUERY + PLAIN_TYPES)
+    context.connections.watch(connection)
+    opening = Opening(connection, text, wants_arrow=plainly if is_plain else context.wants_arrow)
+    opening.run()
+    return opening.result()
+
+
+def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Result | pa.RecordBatchReader:
+    """Keep the rows of a move in memory until the snapshot ends. If they need a table after all, they are returned.
+
+    Raises errors.Error.
+    """
+    if (found := _UNCHANGED_ROWS.fullmatch(sql)) is None or not _enter_snapshot(context):
+        return rows
+    from ...storage.buffered import BufferedRows, RowBuffer  # Late: it needs Arrow.
+
+    transaction = context.connections.transactions.explicit
+    if context.moved_rows is None or context.moved_rows[0] is not transaction:
+        context.moved_rows = transaction, RowBuffer(limit_bytes(context.connections))
+    kept, _ = context.moved_rows[1].read(rows)
+    if not isinstance(kept, BufferedRows):
+        return kept
+    if found[2]:
+        kept.reported_share = _BROADCAST_SHARE
+    duck.register(context.connections.gateway, found[1], kept)
+    return _created(kept.obj.num_rows)
 
 
 def over_shards(sql: str, catalog: Catalog) -> str:
-    """A fragment in which each `(SELECT "a", "b" FROM "schema"."table")` reads the table's shards directly.
+    """A bound fragment in which each `(SELECT "a", "b" FROM "schema"."table")` reads the table's shards directly.
 
     Through the table's view DuckDB would bind every column of every shard, which takes longer than many fragments run.
     """
-    lexemes, parts, position = significant(sql), [], 0
-    for first, last in _projections(lexemes):
-        table = catalog.table(lexemes[last - 2].identifier, lexemes[last].identifier)
-        if table is not None:
-            columns = ", ".join(one.text for one in lexemes[first + 1 : last - 3 : 2])
-            parts += [sql[position : lexemes[first].start], projection_sql(table, columns)]
-            position = lexemes[last].end
-    return "".join(parts) + sql[position:]
+
+    def expanded(found: re.Match[str]) -> str:
+        table = found[1] and catalog.table(*(name[1:-1].replace('""', '"') for name in found.group(2, 3)))
+        return f"({projection_sql(table, found[1])})" if table else found[0]
+
+    return _PROJECTION.sub(expanded, sql)
 
 
-def _projections(lexemes: Sequence[Lexeme]) -> Iterator[tuple[int, int]]:
-    """The first and the last lexeme of each subquery that only selects columns of a table, all quoted."""
-    shape = ['"' if one.kind is Kind.QUOTED else one.text for one in lexemes]
-    for first in range(1, len(shape)):
-        if shape[first] == "SELECT" and shape[first - 1] == "(":
-            at = first + 1
-            while shape[at : at + 2] == ['"', ","]:
-                at += 2
-            if shape[at : at + 6] == ['"', "FROM", '"', ".", '"', ")"]:
-                yield first, at + 4
+def _is_from_coordinator(context: Context) -> bool:
+    return bool(context.client.node) and is_coordinator(context.gateway, context.client)
 
 
-def keep_moved_rows(context: Context, sql: str) -> Result | None:
-    """Create a table that goes with the session's snapshot, and so need not be tracked; None if it has no snapshot.
-
-    Tracking a temporary table takes four listings of the catalog, which is more than most moves take.
-    """
+def _enter_snapshot(context: Context) -> bool:
+    """Begin a statement if a coordinator's transaction reads a snapshot and has not written; whether it does."""
     transactions = context.connections.transactions
     transaction = transactions.explicit
-    is_reading = transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ
-    if not (is_reading and context.client.node and transactions.snapshots.is_held) or transactions.writers():
-        return None
+    if transaction is None or transaction.has_written or not _is_from_coordinator(context):
+        return False
+    if not transactions.snapshots.is_held and transaction.isolation is not Isolation.REPEATABLE_READ:
+        return False
     transactions.check_usable()
     transactions.lock_catalog(reads=True)
-    text = with_rowids(context, sql) if NUMBERED in sql else sql
-    ((count,),) = duck.rows(context.connections.gateway, over_shards(text, context.gateway.catalog))
+    transactions.snapshots.start_statement()
+    return True
+
+
+def _created(count: int) -> Result:
     return Result((), f"SELECT {count}", rowcount=count)

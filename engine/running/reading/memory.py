@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from ...errors import Error, OperationalError, ProgrammingError
 from ...gateway.connections.reach import reached
+from ...participants.markers import reads_moved_rows
 from ...planner.spreading import bytes_read
 from ...results.opening import Opening
 from ...shards.binding import rows_name
@@ -27,7 +28,6 @@ from ...sql.parameters import parameters_in
 from ...sql.sequences import draws
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .fragments import reads_moved_rows
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
@@ -90,6 +90,13 @@ def run_in_room(
             if error.sqlstate != _OUT_OF_MEMORY or is_final or not _sharded_tables(gateway, sql):
                 raise
     return _run_funnelled(context, sql, parameters)
+
+
+def needs_funnels(context: Context, sql: str) -> bool:
+    """Whether `run_in_room` would read through funnels for a fragment on a held snapshot. Raises errors.Error."""
+    gateway = context.gateway
+    read = 0 if reads_moved_rows(sql) else _bytes_in(gateway, _sharded_tables(gateway, sql))
+    return gateway.shared(_Room).is_short(context.connections, sql, None, read, is_final=True)
 
 
 @contextmanager

@@ -12,7 +12,7 @@ from ...gateway import listing
 from ...gateway.composed import at_position
 from ...gateway.connections.reach import reached
 from ...planner.tier import Tier
-from ...results.opening import Always, Opening, exactly, plainly
+from ...results.opening import Always, Opening
 from ...results.result import Result
 from ...shards.binding import attached_sql
 from ...sql.isolation import Isolation
@@ -24,7 +24,7 @@ from ...system_tables.filling import fill_system_tables
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
-from .fragments import has_plain_types, is_planned, over_shards
+from .fragments import is_planned
 from .learning import learn_from_run
 from .memory import run_in_room
 from .own_rows import seeing_own
@@ -351,10 +351,8 @@ def _planned(
     from ...planner.planner import Planned, plan_query
 
     if is_planned(context, sql):
-        # The rows that a transaction has written are seen only through the views.
-        catalog, has_written = context.gateway.catalog, context.connections.transactions.writers()
-        text = sql if has_written else over_shards(sql, catalog)
-        return Planned(over_views(text, catalog.version, "it was planned by the coordinator"), sql, None)
+        version = context.gateway.catalog.version
+        return Planned(over_views(sql, version, "it was planned by the coordinator"), sql, None)
     allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers
     if context.has_own_macros or context.gateway.calls_macro(sql):
         # A shard does not know the session's own, and has only its own rows to give to others.
@@ -479,10 +477,7 @@ def _opening(
 ) -> Opening:
     """A query that this session is about to run. plan: whose names the columns get."""
     names = None if plan is None else plan.names
-    wants = (
-        plainly if context.wants_arrow == exactly and has_plain_types(context, sql) else context.wants_arrow
-    )
-    return Opening(connection, sql, parameters, parsed, wants, names)
+    return Opening(connection, sql, parameters, parsed, context.wants_arrow, names)
 
 
 def _as_written(context: Context, sql: str, parameters: Parameters, error: Error) -> Result:

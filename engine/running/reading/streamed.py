@@ -1,10 +1,10 @@
 """The streamed binding: each fragment runs on connections of its own to its shards, and its rows come as Arrow.
 
 A fragment is offered to the gateway's DuckDB as a relation; every scan of it runs the fragment anew, a few shards at a
-time. What a move brings is kept in a table of a database in memory, which DuckDB spills to disk if it must, until the
-statement ends; the database is the table's own, since only a new one is seen by transactions that have begun. So is
-every fragment of a plan that has several, before the merge begins: of a stream DuckDB does not know how many rows it
-has, and takes it for one row when it orders joins.
+time. Every fragment of a plan that has several is read before the merge begins: of a stream DuckDB does not know how
+many rows it has, and takes it for one row when it orders joins. Its rows stay in memory as Arrow if they are few. Many,
+and what a move brings, are kept in a table of a database in memory, which DuckDB spills to disk if it must, until the
+statement ends; the database is the table's own, since only a new one is seen by transactions that have begun.
 Promises: all shards are read as of one moment. A few batches for each scan are in flight, no more. The first error of
 any shard ends the statement, and is the one that the user sees. What was opened or registered is gone after `close`.
 Other nodes of a cluster may read some of the shards (`spread.py`). Then nothing is moved: each node has what a move
@@ -41,9 +41,12 @@ from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
 from .channel import Channel
 from .forms import Forms, form_of
+from .memory import limit_bytes
 
 if TYPE_CHECKING:
     import pyarrow as pa
+
+    from ...storage.buffered import RowBuffer
 
 BATCH_ROWS = 32_768
 QUEUED_BATCHES = 4
@@ -159,7 +162,13 @@ class Streams:
         kept = len(fragments) > 1 or plan.reads_more or _repeats(plan)
         if self._spread is not None and self._spread.are_apart:
             kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
-        bound = {fragment.name: self._bound(fragment, kept) for fragment in fragments}
+        buffer = None
+        # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
+        if kept and not plan.copies:
+            from ...storage.buffered import RowBuffer  # Late: it needs Arrow.
+
+            buffer = RowBuffer(limit_bytes(self._connections))
+        bound = {fragment.name: self._bound(fragment, kept, buffer) for fragment in fragments}
         for copy in plan.copies:
             self._substitute(copy, bound[copy.name])
         return plan.merge_sql(lambda fragment: bound[fragment.name])
@@ -180,16 +189,20 @@ class Streams:
         self._views.append(view)
         duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS {query}")
 
-    def _bound(self, fragment: Fragment, kept: bool) -> str:
-        """What stands for a fragment in the merge SQL. kept: its rows are read once, into a table."""
-        if not kept:
-            relation, is_stream = self._relation(fragment, self._gateway)
-            if is_stream:
-                self._registered.append(_stream_name(fragment))
+    def _bound(self, fragment: Fragment, kept: bool, buffer: RowBuffer | None) -> str:
+        """What stands for a fragment in the merge SQL. kept: its rows are read now, into the buffer or a table."""
+        relation, stream = self._relation(fragment)
+        if stream is None:
             return relation
-        with self._reader(None) as connection:
-            relation, is_stream = self._relation(fragment, connection)
-            return f"(FROM {self._keep(fragment.name, relation, connection)})" if is_stream else relation
+        rows: object = stream
+        if buffer is not None:
+            rows, is_buffered = buffer.read(stream.scan())
+            kept = not is_buffered
+        if kept:
+            return f"(FROM {self._keep(fragment.name, fragment, relation, rows)})"
+        duck.register(self._gateway, _stream_name(fragment), rows)
+        self._registered.append(_stream_name(fragment))
+        return relation
 
     def interrupt(self) -> None:
         """End every stream because the statement was cancelled. May be called from any thread."""
@@ -249,16 +262,16 @@ class Streams:
                 with self._lock:
                     self._readers.discard(connection)
 
-    def _relation(self, fragment: Fragment, connection: duck.Connection) -> tuple[str, bool]:
-        """A sub-select that gives the fragment's rows on `connection`, and whether a stream registered there does."""
+    def _relation(self, fragment: Fragment) -> tuple[str, _Relation | None]:
+        """A sub-select that gives the fragment's rows, and the stream that it reads as `_stream_name`, if any."""
         place = fragment.place(fragment.shards[0])
         are_apart = self._spread is not None and self._spread.are_apart
         if self._spread is not None and are_apart and not self._spread.is_elsewhere(place):
-            return f"({self._spread.stand_in(fragment)})", False
+            return f"({self._spread.stand_in(fragment)})", None
         is_here = place == REFERENCE_SHARD and (self._spread is None or not self._spread.is_elsewhere(place))
         stays = fragment.collates() or any(self._stays(route.table) for route in fragment.routes)
         if is_here or (stays and not are_apart):
-            return f"({union_of(fragment)})", False
+            return f"({union_of(fragment)})", None
         if self._spread is None:
             for move in fragment.moves():
                 self._move(move)
@@ -271,29 +284,29 @@ class Streams:
                 self._forms[fragment.name] = form_of(fragment, reader, first, self._parameters)
         columns, schema = self._forms[fragment.name].columns, self._forms[fragment.name].schema
         if schema is None:
-            return f"({' UNION ALL '.join(self._sql(fragment, shard) for shard in fragment.shards)})", False
-        name = _stream_name(fragment)
-        rows = _Relation(schema, partial(self._scan, fragment, leaving(columns), schema))
-        duck.guarded(partial(connection.register, name, rows))
-        return f"(SELECT {arrived(columns, dict(fragment.states))} FROM {quote_identifier(name)})", True
+            return f"({' UNION ALL '.join(self._sql(fragment, shard) for shard in fragment.shards)})", None
+        name = quote_identifier(_stream_name(fragment))
+        stream = _Relation(schema, partial(self._scan, fragment, leaving(columns), schema))
+        return f"(SELECT {arrived(columns, dict(fragment.states))} FROM {name})", stream
 
     def _move(self, move: Move) -> None:
         """Bring a move's rows to where they are read."""
-        with self._reader(None) as connection:
-            relation, _ = self._relation(move.source, connection)
-            number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
-            self._keep(move.name, relation, connection, number)
+        number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
+        self._keep(move.name, move.source, *self._relation(move.source), number)
 
-    def _keep(self, name: str, relation: str, connection: duck.Connection, more: str = "") -> str:
-        """Write the rows of a relation into a table, whose name is returned. more: behind `SELECT *`."""
+    def _keep(self, name: str, fragment: Fragment, relation: str, stream: object, more: str = "") -> str:
+        """Write the rows of a fragment's `_relation` into a table, whose name is returned. more: behind `SELECT *`."""
         database = f"duckraft_kept_{uuid.uuid4().hex}"
         table = f"{database}.main.{quote_identifier(name)}"
         self._tables[name] = table
         self._databases.append(database)
         try:
-            duck.execute(connection, f"ATTACH ':memory:' AS {database}")
-            sql = f"CREATE TABLE {table} AS SELECT *{more} FROM {relation}"
-            duck.execute(connection, sql, parameters_in(relation, self._parameters))
+            with self._reader(None) as connection:
+                if stream is not None:
+                    duck.register(connection, _stream_name(fragment), stream)
+                duck.execute(connection, f"ATTACH ':memory:' AS {database}")
+                sql = f"CREATE TABLE {table} AS SELECT *{more} FROM {relation}"
+                duck.execute(connection, sql, parameters_in(relation, self._parameters))
         except Error as error:
             raise self.failure or error from None
         if self.failure is not None:
@@ -408,13 +421,13 @@ class _Relation:
 
     def __init__(self, schema: pa.Schema, scan: Callable[[], pa.RecordBatchReader]) -> None:
         self._schema = schema
-        self._scan = scan
+        self.scan = scan
 
     def __arrow_c_schema__(self) -> object:
         return self._schema.__arrow_c_schema__()
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        return self._scan().__arrow_c_stream__(requested_schema)
+        return self.scan().__arrow_c_stream__(requested_schema)
 
 
 class StreamedRows:

@@ -20,6 +20,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ....errors import Error
+from ....participants.markers import PLANNED, marked
 from ....sql.consistency import Consistency
 from ....types import quote_string
 from .sessions import GroupSessions, is_loss
@@ -115,7 +116,7 @@ def read_alone(
 def begin_at(sessions: GroupSessions, group: str, there: GroupSessions) -> GroupSessions:
     """Have other sessions read a group in the place of these, as it is at their node now. Raises errors.Error."""
     there.begin(group, "ISOLATION LEVEL REPEATABLE READ")
-    there.execute(group, "HOLD SNAPSHOT").close()
+    there.execute(group, marked("HOLD SNAPSHOT", PLANNED)).close()
     sessions.read_by[group] = there
     return there
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, cast
 
 from ....errors import Error, NotSupportedError, OperationalError, SerializationError
 from ....groups.steps import HOME
+from ....participants.markers import PLANNED, marked
 from ....results.result import Result
 from ....storage import interruption
 from ....storage.rows import HANDED_IN
@@ -23,7 +24,6 @@ from ...forwarding.at_primary import labelled, unknown_outcome
 from ...forwarding.repeated_settings import Setting, settings, statement
 from ...holding import is_refusal
 from ...reading.forms import KnownForms
-from ...reading.fragments import as_planned
 from .home import open_beside
 from .outdated import ConfirmedVersions, PlannedTables, confirm
 
@@ -341,7 +341,9 @@ class GroupSessions:
         """
         self.roll_back([group])
         sql = f"HOLD COMMITS FOR {duration_ms} MILLISECONDS"
-        held = self.execute(group, as_planned(sql) if self._is_lent else sql, is_harmless=True).fetchall()
+        held = self.execute(
+            group, marked(sql, PLANNED) if self._is_lent else sql, is_harmless=True
+        ).fetchall()
         self._begun.add(group)
         return [str(row[0]) for row in held]
 

@@ -1,4 +1,4 @@
-"""Rows that a query moves to groups, each as a temporary table of the session there that reads them.
+"""Rows that a query moves to groups, each as a temporary relation of the session there that reads them.
 
 The groups that have them keep them, dealt into parts, and those that need them fetch their parts from there. Only the
 rows of this database's own tables pass through this process.
@@ -13,9 +13,9 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from ....gateway.connections.transport import arrived, leaving
+from ....gateway.connections.transport import are_changed, arrived, leaving
 from ....monitoring.recorder import work
-from ....participants.markers import NUMBERED
+from ....participants.markers import BROADCAST, MOVED_ROWS, NUMBERED
 from ....planner.plan import MoveKind
 from ....planner.row_numbers import rowid_across_groups
 from ....shards.elsewhere import ROWID, numbered_view
@@ -26,7 +26,6 @@ from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ...dml.staged import arrow_moves
 from ...reading.forms import form_of
-from ...reading.fragments import MOVED_ROWS
 from ..connections.at_once import at_once
 
 if TYPE_CHECKING:
@@ -96,7 +95,11 @@ class MovedRows:
         self._left += [(group, table) for group in readers.values()]
         sources = {self._group(move.source, shard): shard for shard in move.source.shards}
         create = f"{self._create} {table} AS"
-        making = f"{create} SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
+        # A group keeps the rows as Arrow if the statement would only copy them (`fragments.receive_rows`).
+        has_destination = move.number_sql is not None and ("" in sources or not arrow_moves(columns))
+        listed = arrived(columns, {}) if has_destination or are_changed(columns) else "*"
+        making = f"{create} SELECT {listed} FROM {quote_identifier(HANDED_IN)}"
+        making += BROADCAST if move.kind.copies else ""
         if move.kind is MoveKind.MATERIALIZE:
             at_once(lambda group: self._keep(move, create, group, sources[group]), list(sources))
         elif "" in sources:

@@ -12,9 +12,10 @@ import pyarrow as pa
 
 from ....results.offered import OfferedRows
 from ....results.result import Result
+from ....storage.rows import coalesced, without_views
 from ...dml.scatter import scatter
 
-_BATCH_ROWS = 65_536
+_BATCH_ROWS, _BATCH_BYTES = 65_536, 1 << 20
 
 
 def offer(result: Result, directory: Path, *, is_dealt: bool) -> OfferedRows:
@@ -25,7 +26,8 @@ def offer(result: Result, directory: Path, *, is_dealt: bool) -> OfferedRows:
     rows = OfferedRows(directory)
     try:
         schema = result.fetch_record_batch(_BATCH_ROWS).schema
-        batches = (batch for batch in result.batches(_BATCH_ROWS) if batch.num_rows)
+        # DuckDB ends a batch with each row group, however few rows pass, and Arrow's calls cost more than those.
+        batches = map(without_views, coalesced(result.batches(_BATCH_ROWS), _BATCH_ROWS, _BATCH_BYTES))
         if is_dealt:
             rows.fill(schema.remove(len(schema) - 1), _dealt(batches))
         else:

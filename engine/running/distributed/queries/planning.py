@@ -18,6 +18,7 @@ from ....catalog.model import REFERENCE_SHARD, GroupedTable, Table
 from ....gateway.connections.transport import are_plain
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
+from ....participants.markers import BOUND, PLAIN_TYPES, PLANNED, marked
 from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
 from ....planner.distributed.operators import UnsupportedError
 from ....planner.distributed.planner import plan_bound
@@ -29,7 +30,6 @@ from ....sql.fingerprint import number_parameters
 from ....types import Parameters
 from ...context import Context
 from ...explaining import check_binds
-from ...reading.fragments import as_planned
 from ..connections.sessions import GroupSessions
 from ..names.naming import called_macro, calls_sequence, scans_in, texts_reached
 from ..names.own_types import written_out
@@ -70,7 +70,10 @@ class GroupPlan:
 
     def marked(self, sql: str) -> str:
         """The query of a fragment whose form is known, as it is sent to a group."""
-        return as_planned(sql, is_plain=all(are_plain(form.columns) for form in list(self.forms.values())))
+        if not self.plan.is_bound:
+            return marked(sql, PLANNED)
+        is_plain = all(are_plain(form.columns) for form in list(self.forms.values()))
+        return marked(sql, PLANNED, BOUND, PLAIN_TYPES if is_plain else "")
 
     def places(self) -> set[int]:
         """Where they are read."""

@@ -43,8 +43,11 @@ class Both:
         assert found == expected, sql
 
     def temporaries(self) -> list[Any]:
-        """The temporary tables that sessions in groups have."""
-        query = "SELECT table_name FROM duckdb_tables() WHERE temporary"
+        """The temporary tables and views that sessions in groups have."""
+        query = (
+            "SELECT table_name FROM duckdb_tables() WHERE temporary"
+            " UNION ALL SELECT view_name FROM duckdb_views() WHERE temporary AND NOT internal"
+        )
         return [row for one in self.doors.opened if not one.closed for row in one.execute(query).fetchall()]
 
 

@@ -1,13 +1,25 @@
-"""What a group makes of the text of a fragment."""
+"""How a group runs a fragment, and keeps the rows that are moved to it."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from unittest.mock import patch
 
+import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.participants.markers import BOUND, BROADCAST, MOVED_ROWS, PLANNED, marked
+from duckraft.engine.running.permitting import permission
 from duckraft.engine.running.reading.fragments import over_shards
+from duckraft.engine.session import Session
+from duckraft.engine.storage import buffered
+from duckraft.engine.storage.rows import HANDED_IN
+
+COORDINATOR = Client("", "lines", identity="", node="n1")
+TOTAL = marked('SELECT sum(k) FROM (SELECT "k" FROM "main"."T ""1")', PLANNED, BOUND)
 
 
 @pytest.fixture
@@ -33,8 +45,58 @@ def test_a_projection_of_a_table_reads_its_shards(database: Database) -> None:
         'FROM (SELECT "k" FROM "main"."T ""1" LIMIT 1)',
         'FROM (SELECT DISTINCT "c" FROM "main"."T ""1")',
         'FROM (SELECT max("k") FROM "main"."T ""1")',
+        """SELECT 'it''s', '(SELECT "k" FROM "main"."T ""1")'""",
+        """SELECT 1 AS "it's", '(SELECT "k" FROM "main"."T ""1")'""",
         'FROM (SELECT "k" FROM "temp"."T ""1")',
     ],
 )
 def test_anything_else_stays_as_it_is(database: Database, sql: str) -> None:
     assert over_shards(sql, database.gateway.catalog) == sql
+
+
+def on_snapshot(database: Database, client: Client = COORDINATOR) -> Session:
+    session = database.session(client)
+    session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    return session
+
+
+def test_a_fragment_reads_the_snapshot_without_being_checked_again(database: Database) -> None:
+    session, other = on_snapshot(database), database.session()
+    assert session.execute(TOTAL).fetchall() == [(45,)]
+    other.execute('DELETE FROM "T ""1"')
+    with patch.object(permission, "admit", side_effect=AssertionError):
+        assert session.execute(TOTAL).fetchall() == [(45,)]
+
+
+def test_a_fragment_sees_the_writes_of_its_transaction(database: Database) -> None:
+    session = on_snapshot(database)
+    session.execute('INSERT INTO "T ""1" (k) VALUES (100)')
+    assert session.execute(TOTAL).fetchall() == [(145,)]
+
+
+def test_markers_give_a_forwarded_user_no_privilege(database: Database) -> None:
+    database.session().execute("CREATE USER ann PASSWORD 'a long password'")
+    session = on_snapshot(
+        database, Client("ann", "lines", identity=database.gateway.access.identity_of("ann"), node="n2")
+    )
+    with pytest.raises(Error) as raised:
+        session.execute(TOTAL)
+    assert raised.value.sqlstate == "42501"
+
+
+@pytest.mark.parametrize(("room_bytes", "kind"), [(1 << 20, "VIEW"), (100, "LOCAL TEMPORARY")])
+@pytest.mark.parametrize("marker", ["", BROADCAST])
+def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
+    database: Database, room_bytes: int, kind: str, marker: str
+) -> None:
+    session, rows = on_snapshot(database), pa.table({"n": range(100)}).to_reader(10)
+    sql = f'{MOVED_ROWS} OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"{marker}'
+    with patch.object(buffered, "_MOST_BYTES", room_bytes):
+        assert session.execute(sql, None, rows).rowcount == 100
+    fragment = marked('SELECT sum(n) FROM temp."move_1"', PLANNED, BOUND)
+    assert session.execute(fragment).fetchall() == [(4950,)]
+    listed = "SELECT table_type FROM information_schema.tables WHERE table_name = 'move_1'"
+    connection = session.context.connections.gateway
+    assert connection.execute(listed).fetchall() == [(kind,)]
+    session.execute("ROLLBACK")
+    assert connection.execute(listed).fetchall() == []
