@@ -14,6 +14,8 @@ from math import ceil
 import pyarrow as pa
 from duckdb._sources import ArrowScanSource
 
+from . import interruption
+
 _MOST_BYTES = 64 << 20
 _SHARE = 32
 """Of the memory limit, so that some queries at a time stay well within it."""
@@ -45,9 +47,10 @@ class RowBuffer:
         self._free_bytes = _MOST_BYTES if limit_bytes is None else min(_MOST_BYTES, limit_bytes // _SHARE)
 
     def read(self, rows: pa.RecordBatchReader) -> tuple[BufferedRows | pa.RecordBatchReader, bool]:
-        """All rows, and whether they fit into what is left; if not, they are a stream. Raises what `rows` raises."""
+        """All rows, and whether they fit into what is left; if not, they are a stream. Raises errors.Error."""
         batches, size = [], 0
         for batch in rows:
+            interruption.check()
             batches.append(batch)
             if (size := size + batch.get_total_buffer_size()) > self._free_bytes:
                 return pa.RecordBatchReader.from_batches(rows.schema, chain(iter(batches), rows)), False

@@ -209,16 +209,30 @@ class Estimator:
             return min(independent, self._through_keys(node, wanted))
         return independent
 
-    def _through_keys(self, join: Join, wanted: frozenset[Expr]) -> float:
-        """A bound on the combinations in a join with a dimension, whose values follow from the keys of the facts.
+    def _through_keys(self, node: Node, wanted: frozenset[Expr]) -> float:
+        """A bound on the combinations in joins with dimensions, whose values follow from the keys of the facts.
 
         It sees what independence misses: a customer's purchases are on few dates, though the date is another table's.
+        It takes one sample. Through `distinct` it would take one for each subset of the dimensions.
         """
-        facts, dimension, keys = self._sides(join)
-        others = [one for one in wanted if not one.columns <= facts.columns]
-        if not others or not self._identifies(dimension, keys.values()):
-            return inf
-        return self.distinct(facts, [*wanted.difference(others), *keys]) * self.rows(join) / self.rows(facts)
+        match node:
+            case Scan():
+                return self.distinct(node, wanted)
+            case Filter():
+                return self._through_keys(node.child, wanted)
+            case Extend():
+                return self._through_keys(
+                    node.child, frozenset(substitute(one, node.values) for one in wanted)
+                )
+            case Join() if node.kind.is_left_driven:
+                facts, dimension, keys = self._sides(node)
+                own = frozenset(one for one in wanted if one.columns <= facts.columns)
+                if own == wanted:
+                    return self._through_keys(facts, own)
+                is_separate = all(one.columns <= dimension.columns for one in wanted - own)
+                if is_separate and self._identifies(dimension, keys.values()):
+                    return self._through_keys(facts, own.union(keys)) * self.rows(node) / self.rows(facts)
+        return inf
 
     def _sides(self, join: Join) -> tuple[Node, Node, dict[Expr, Expr]]:
         """The input that drives a join, the other one, and the other's key for each of the first one's."""

@@ -45,6 +45,11 @@ class Eager:
             return keys | frozenset(self.phases.partial) | frozenset(self.phases.inputs.values())
         return keys | self.arguments
 
+    @property
+    def common_keys(self) -> list[Expr]:
+        """The keys that are in every grouping set, over the columns of the joins."""
+        return [substitute(key, self.keys) for key in self.aggregate.common_keys]
+
     def applied(self, planning: Planning, member: Placed, joined_by: frozenset[Column]) -> Placed | None:
         """The first phase over one input of the joins; None if it cannot be there, or would keep too many rows."""
         if self.is_applied or not self.arguments <= member.node.columns:

@@ -156,9 +156,39 @@ def _ordered(
         if planning.cost(left.exchanges) > planning.cost(right.exchanges):
             left, right, join = right, left, join.with_inputs([right.node, left.node])
         joined = _with_reduction(planning, join, left, right, still_needed(join))
+        others = (one for one in members if one not in (left, right))
+        if eager and all(one.placement.kind is Kind.REPLICATED for one in others):
+            joined = _aligned(planning, join, left, right, still_needed(join), eager, joined)
         members = [joined, *(one for one in members if one not in (left, right))]
         conditions = [one for one in conditions if one not in join.conditions]
     return members[0]
+
+
+def _aligned(
+    planning: Planning,
+    join: Join,
+    left: Placed,
+    right: Placed,
+    wanted: frozenset[Column],
+    eager: Eager,
+    best: Placed,
+) -> Placed:
+    """The last join that moves rows. A dearer one than the best may spare the aggregate a shuffle of them all."""
+    keys = [key for key in eager.common_keys if key.columns <= join.columns]
+    if eager.is_applied or not keys or best.placement.keeps_together(keys):
+        return best
+    if not planning.is_large(join, wanted, is_final=False):
+        return best
+    aligned = [
+        one.placed
+        for one in _options(planning, join, left, right, wanted)
+        if one.placed.placement.is_partitioned and one.placed.placement.keeps_together(keys)
+    ]
+    if not aligned or not planning.estimator.is_nearly_unique(join, keys):
+        return best
+    other = min(aligned, key=lambda one: planning.cost(one.exchanges))
+    spared = EXCHANGE_BYTES + planning.estimator.bytes(join, wanted)
+    return other if planning.cost(other.exchanges) < planning.cost(best.exchanges) + spared else best
 
 
 def _rank(planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]) -> _Rank:
@@ -236,16 +266,21 @@ def _sunk(semi: Join) -> Node:
 def _cheapest(
     planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> _Option:
+    if not (options := _options(planning, join, left, right, wanted)):
+        raise UnsupportedError("the inputs of a join cannot be brought to one place")
+    return min(options, key=lambda option: option.cost)
+
+
+def _options(
+    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+) -> list[_Option]:
     if (joined := _in_place(join, left, right)) is not None:
-        return _Option(joined, 0.0)
-    options = [
+        return [_Option(joined, 0.0)]
+    return [
         _Option(joined, _added_cost(planning, (left, right), moved, joined))
         for moved in _movements(planning, join, left, right, join.needs(wanted))
         if (joined := _in_place(join, *moved)) is not None
     ]
-    if not options:
-        raise UnsupportedError("the inputs of a join cannot be brought to one place")
-    return min(options, key=lambda option: option.cost)
 
 
 def _added_cost(

@@ -178,3 +178,30 @@ def test_facts_that_repeat_a_dimensions_key_are_aggregated_before_they_move(visi
         first, *_ = check(visits, sql).moves()
     assert "visits" in (text := first.source.sql(lambda table: table.name))
     assert "GROUP BY" in text
+
+
+@pytest.mark.parametrize(("days", "kinds"), [(10**6, [MoveKind.REPARTITION]), (10, [MoveKind.BROADCAST])])
+def test_a_join_partitions_rows_for_an_aggregate_that_would_shuffle_them_all(
+    visits: Both, days: int, kinds: list[MoveKind]
+) -> None:
+    sql = "SELECT pid, name, day, count(*) FROM visits JOIN people ON who = pid GROUP BY ALL"
+    distinct = {"who": 1000, "day": days, "pid": 1000, "name": 1}
+    with estimated({"visits": 10**9, "people": 1000}, distinct):
+        assert [move.kind for move in check(visits, sql).moves()] == kinds
+
+
+def test_the_samples_of_a_star_join_grow_linearly_with_its_dimensions(both: Both) -> None:
+    count, where = 8, "SHARD BY HASH (k) ON GROUPS (east, west, north)"
+    both.create("facts", f"(k INT, {', '.join(f'k{at} INT' for at in range(count))})", where)
+    both.create("dimension", "(k INT, name VARCHAR)", where)
+    joins = " ".join(f"JOIN dimension d{at} ON k{at} = d{at}.k" for at in range(count))
+    names = ", ".join(f"d{at}.name" for at in range(count))
+    asked = set()
+
+    def distinct(_self: Samples, _table: object, values: list[str], _condition: str) -> float:
+        asked.add(tuple(values))
+        return 200.0 ** len(values)
+
+    with estimated({"facts": 10**6, "dimension": 200}, {}), patch.object(Samples, "distinct", distinct):
+        check(both, f"SELECT {names}, count(*) FROM facts {joins} GROUP BY ALL")
+    assert count <= len(asked) <= 4 * count

@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.participants.markers import BOUND, BROADCAST, MOVED_ROWS, PLANNED, marked
 from duckraft.engine.running.permitting import permission
@@ -100,3 +100,17 @@ def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
     assert connection.execute(listed).fetchall() == [(kind,)]
     session.execute("ROLLBACK")
     assert connection.execute(listed).fetchall() == []
+
+
+def test_a_cancel_stops_the_arrival_of_moved_rows(database: Database) -> None:
+    session, batch = on_snapshot(database), pa.record_batch({"n": [1]})
+
+    def batches() -> Iterator[pa.RecordBatch]:
+        yield batch
+        session.cancel()
+        yield batch
+        raise AssertionError("read after the cancel")
+
+    sql = f'{MOVED_ROWS} OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"'
+    with pytest.raises(QueryCanceledError):
+        session.execute(sql, None, pa.RecordBatchReader.from_batches(batch.schema, batches()))
