@@ -1,6 +1,7 @@
 """Plans joins: in which order they are made, and which input moves where.
 
-The order only decides what moves. DuckDB orders the joins between two exchanges again by itself.
+The order only decides what moves. DuckDB orders the joins between two exchanges again by itself, but for
+those that are fenced.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ from .pushdown import transparent_columns
 
 _SELECTIVE = 0.5
 """A join that keeps less than this share of the rows is worth making before they move."""
+_FEW = 0.1
 _REDUCED_BYTES = 4 * EXCHANGE_BYTES
 """Less than this cannot gain from a reduction, which costs an exchange and a temporary table."""
 _REFERENCE_PENALTY = 1 << 40
@@ -75,7 +77,23 @@ def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Pla
     may_sink = join.kind is JoinKind.SEMI and not join.is_sunk and left.exchanges
     if may_sink and planning.estimator.matching_share(join) < _SELECTIVE:
         return planning.place(_sunk(replace(join, is_sunk=True)), wanted)
-    return _with_reduction(planning, join, left, right, wanted)
+    return _fenced(planning, _with_reduction(planning, join, left, right, wanted))
+
+
+def _fenced(planning: Planning, placed: Placed) -> Placed:
+    """A semi or anti join with a large table stays above the joins that leave it few rows.
+
+    DuckDB takes such a join for selective and makes it first, with a hash table of the whole table.
+    """
+    join, estimator = placed.node, planning.estimator
+    if not isinstance(join, Join) or join.kind not in (JoinKind.SEMI, JoinKind.ANTI):
+        return placed
+    if not any(isinstance(one, Join) for one in join.left.walk()):
+        return placed
+    if not planning.is_large(join.right, join.needs(frozenset()), is_final=False):
+        return placed
+    is_few = estimator.rows(join.left) < _FEW * estimator.rows(join.right)
+    return Placed(replace(join, is_fenced=is_few), placed.placement)
 
 
 def place_inner_joins(

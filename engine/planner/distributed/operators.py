@@ -368,7 +368,7 @@ class JoinKey:
 class Join(Node):
     """A join. mark: the result of a mark join. is_reduction: the planner has added it to move fewer rows.
 
-    is_sunk: it is a semi join that was moved down its left input already.
+    is_sunk: it is a semi join that was moved down its left input already. is_fenced: DuckDB must not do so.
     """
 
     kind: JoinKind
@@ -378,6 +378,7 @@ class Join(Node):
     mark: Column | None = None
     is_reduction: bool = False
     is_sunk: bool = False
+    is_fenced: bool = False
 
     @property
     def inputs(self) -> tuple[Node, ...]:

@@ -207,7 +207,9 @@ class Writer:
 
     def _join(self, join: Join, needed: frozenset[Column]) -> _Select:
         left, right = (self._input(one, needed, _Stage.FILTERED) for one in join.inputs)
-        if left.conditions and (not join.kind.is_left_driven or join.traits):
+        if join.is_fenced:
+            left.tail += " OFFSET 0"
+        if join.is_fenced or (left.conditions and (not join.kind.is_left_driven or join.traits)):
             left = self._nested(left, needed)
         if right.conditions and (join.kind is not JoinKind.INNER or join.traits):
             right = self._nested(right, needed)

@@ -205,3 +205,18 @@ def test_the_samples_of_a_star_join_grow_linearly_with_its_dimensions(both: Both
     with estimated({"facts": 10**6, "dimension": 200}, {}), patch.object(Samples, "distinct", distinct):
         check(both, f"SELECT {names}, count(*) FROM facts {joins} GROUP BY ALL")
     assert count <= len(asked) <= 4 * count
+
+
+@pytest.mark.parametrize("negation", ["", "NOT"])
+@pytest.mark.parametrize(("people", "is_fenced"), [(10, True), (10**6, False)])
+def test_a_large_subquery_is_joined_after_the_joins_that_leave_few_rows(
+    visits: Both, negation: str, people: int, is_fenced: bool
+) -> None:
+    sql = (
+        "SELECT name, count(*) FROM visits v JOIN people ON who = pid"
+        f" WHERE {negation} EXISTS (FROM visits w WHERE w.id = v.id AND w.day != v.who) GROUP BY name"
+    )
+    distinct = {"id": 10**9, "who": 10**6, "day": 10, "pid": people, "name": 3}
+    with estimated({"visits": 10**9, "people": people}, distinct):
+        texts = [fragment.sql(str) for fragment in check(visits, sql).all_fragments()]
+    assert any("OFFSET 0" in text for text in texts) == is_fenced
