@@ -205,7 +205,8 @@ class Plan:
     its fragments, such as views, which may read any table. estimate: of the groups or rows of the whole query, if the
     plan was chosen by it. is_bound: it was made of DuckDB's bound plan, and has the values of the parameters in it.
     hints: how the query could move less, for EXPLAIN. copies: fragments that each take the place of one distributed
-    table, for merge SQL that reads it through its view.
+    table, for merge SQL that reads it through its view. needs_statistics: DuckDB must know the distinct values of the
+    rows that move to order their joins, so they are stored in tables.
     """
 
     tier: Tier
@@ -222,6 +223,7 @@ class Plan:
     is_bound: bool = False
     hints: tuple[str, ...] = ()
     copies: tuple[Fragment, ...] = ()
+    needs_statistics: bool = False
 
     @property
     def left_out(self) -> tuple[tuple[int, int], ...]:

@@ -1,7 +1,7 @@
 """Arrow rows in memory, which DuckDB scans in place, as often as a query needs.
 
 Copying a few rows into a table takes longer than the query that reads them, and of a stream DuckDB does not know how
-many rows it has, so it orders joins badly.
+many rows it has, so it orders joins badly. Unlike a table, these rows have no distinct counts.
 That relies on `duckdb._sources`, which DuckDB does not promise. Without it a source cannot report its size and still
 leave all filters to DuckDB, and Arrow compares NaN otherwise.
 """

@@ -92,6 +92,10 @@ class Estimator:
             self._distinct[node, wanted] = max(1.0, self._combinations(node, wanted))
         return self._distinct[node, wanted]
 
+    def identifies(self, node: Node, expressions: Iterable[Expr]) -> bool:
+        """Whether these values are estimated to be about unique in the rows of an operator."""
+        return self.distinct(node, expressions) >= _NEARLY_ALL * self.rows(node)
+
     def is_nearly_unique(self, node: Node, expressions: Iterable[Expr]) -> bool:
         """Whether a sample of one table shows that few rows agree in these values.
 
@@ -110,7 +114,7 @@ class Estimator:
                 facts, dimension, keys = self._sides(node)
                 own = [one for one in wanted if one.columns and one.columns <= facts.columns]
                 others = [one for one in wanted if one.columns and one.columns <= dimension.columns]
-                if others and node.kind is JoinKind.INNER and self._identifies(dimension, others):
+                if others and node.kind is JoinKind.INNER and self.identifies(dimension, others):
                     own += keys
                 return _NEARLY_ALL * self.rows(node) <= self.rows(facts) and self.is_nearly_unique(facts, own)
         return False
@@ -230,7 +234,7 @@ class Estimator:
                 if own == wanted:
                     return self._through_keys(facts, own)
                 is_separate = all(one.columns <= dimension.columns for one in wanted - own)
-                if is_separate and self._identifies(dimension, keys.values()):
+                if is_separate and self.identifies(dimension, keys.values()):
                     return self._through_keys(facts, own.union(keys)) * self.rows(node) / self.rows(facts)
         return inf
 
@@ -239,9 +243,6 @@ class Estimator:
         if join.kind is JoinKind.INNER and self.rows(join.right) > self.rows(join.left):
             return join.right, join.left, {key.right: key.left for key in join.keys}
         return join.left, join.right, {key.left: key.right for key in join.keys}
-
-    def _identifies(self, node: Node, values: Iterable[Expr]) -> bool:
-        return self.distinct(node, values) >= _NEARLY_ALL * self.rows(node)
 
     def _is_small(self, scan: Scan) -> bool:
         return self.rows(scan) <= _SMALL_TABLE_ROWS

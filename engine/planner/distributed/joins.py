@@ -14,10 +14,24 @@ from typing import NamedTuple
 from ...lazy import dataclass
 from ..plan import MoveKind
 from .eager import Eager
-from .expressions import Column, Expr, Trait, columns_of, compare, is_key, substitute
+from .expressions import (
+    EQUAL,
+    NOT_DISTINCT,
+    Column,
+    Expr,
+    Trait,
+    arguments_of,
+    columns_of,
+    compare,
+    is_key,
+    op_of,
+    substitute,
+    uncast,
+)
 from .join_graph import flatten, is_inner_join
 from .operators import (
     Aggregate,
+    Exchange,
     Extend,
     Filter,
     Join,
@@ -120,7 +134,35 @@ def join_members(
     eager: Eager | None = None,
 ) -> Placed:
     """The inner join of planned inputs."""
-    return _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
+    joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
+    may_be_moved = any(isinstance(one, Exchange | Reference) for one in joined.node.walk())
+    if may_be_moved and len(members) > 2 and not planning.needs_statistics:
+        planning.needs_statistics = _has_many_to_many(planning, members, conditions)
+    return joined
+
+
+def _has_many_to_many(planning: Planning, members: Sequence[Placed], conditions: Sequence[Expr]) -> bool:
+    """Whether two members have equal columns, directly or through others, that are unique in neither.
+
+    Without statistics DuckDB takes every key for unique, and may begin with such a join: TPC-H query 5 then pairs each
+    customer with all suppliers of its nation.
+    """
+    classes: list[set[Expr]] = []
+    for condition in conditions:
+        if op_of(condition) in (EQUAL, NOT_DISTINCT):
+            sides = {uncast(one) for one in arguments_of(condition) if one.columns}
+            classes = [one for one in classes if one.isdisjoint(sides)] + [
+                sides.union(*(one for one in classes if not one.isdisjoint(sides)))
+            ]
+    for pair in combinations((one.node for one in members), 2):
+        keys = [[[key for key in same if key.columns <= node.columns] for node in pair] for same in classes]
+        shared = [both for both in keys if all(both)]
+        if shared and not any(
+            planning.estimator.identifies(node, (key for both in shared for key in both[at]))
+            for at, node in enumerate(pair)
+        ):
+            return True
+    return False
 
 
 def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[Placed, Placed, Join]]:

@@ -174,7 +174,7 @@ class Planning:
     """What planning one query needs.
 
     place: plans an operator for the wanted columns. ctes: all, as they are estimated. shared: those that are planned,
-    each behind those that it reads.
+    each behind those that it reads. needs_statistics: as in `Plan`.
     """
 
     environment: Environment
@@ -183,6 +183,7 @@ class Planning:
     ctes: dict[str, Node]
     place: Callable[[Node, frozenset[Column]], Placed]
     shared: dict[str, Placed] = field(default_factory=dict)
+    needs_statistics: bool = False
     estimator: Estimator = field(init=False)
     _bounds: Estimator = field(init=False)
 

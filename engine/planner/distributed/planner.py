@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from ..plan import Plan
 from .decorrelation import decorrelate
 from .distribution import Distribution
@@ -34,6 +36,7 @@ def plan_bound(
         distribution = Distribution(prune(query), environment, statistics, columns)
         distributed = prune(distribution.distributed())
         estimator = distribution.planning.estimator if with_estimates else None
-        return cut(distributed, environment, catalog_version, estimator)
+        plan = cut(distributed, environment, catalog_version, estimator)
+        return replace(plan, needs_statistics=distribution.planning.needs_statistics)
     except RecursionError:
         raise UnsupportedError("the query is nested too deeply") from None

@@ -164,7 +164,7 @@ class Streams:
             kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
         buffer = None
         # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
-        if kept and not plan.copies:
+        if kept and not plan.copies and not plan.needs_statistics:
             from ...storage.buffered import RowBuffer  # Late: it needs Arrow.
 
             buffer = RowBuffer(limit_bytes(self._connections))

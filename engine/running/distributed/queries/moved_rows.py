@@ -97,7 +97,8 @@ class MovedRows:
         create = f"{self._create} {table} AS"
         # A group keeps the rows as Arrow if the statement would only copy them (`fragments.receive_rows`).
         has_destination = move.number_sql is not None and ("" in sources or not arrow_moves(columns))
-        listed = arrived(columns, {}) if has_destination or are_changed(columns) else "*"
+        needs_table = has_destination or are_changed(columns) or self._planned.plan.needs_statistics
+        listed = arrived(columns, {}) if needs_table else "*"
         making = f"{create} SELECT {listed} FROM {quote_identifier(HANDED_IN)}"
         making += BROADCAST if move.kind.copies else ""
         if move.kind is MoveKind.MATERIALIZE:

@@ -10,6 +10,7 @@ import pytest
 from duckraft.engine.errors import Error
 from duckraft.engine.planner.plan import MoveKind
 from duckraft.engine.running.distributed.queries.sampling import Samples
+from duckraft.engine.storage.buffered import RowBuffer
 from tests.engine.planner.distributed import statements
 from tests.engine.planner.distributed.checking import check, estimated, misestimated
 from tests.engine.running.distributed.both import Both, opened
@@ -220,3 +221,23 @@ def test_a_large_subquery_is_joined_after_the_joins_that_leave_few_rows(
     with estimated({"visits": 10**9, "people": people}, distinct):
         texts = [fragment.sql(str) for fragment in check(visits, sql).all_fragments()]
     assert any("OFFSET 0" in text for text in texts) == is_fenced
+
+
+@pytest.mark.parametrize(
+    ("condition", "is_buffered"),
+    [("TRUE", True), ("a.name = b.name", False), ("a.name = label AND label = b.name", False)],
+)
+def test_moved_rows_get_statistics_if_a_join_is_many_to_many(
+    visits: Both, condition: str, is_buffered: bool
+) -> None:
+    sql = (
+        "SELECT count(*) FROM visits JOIN people a ON who = a.pid JOIN people b ON id = b.pid"
+        f" JOIN days ON day = did WHERE {condition}"
+    )
+    distinct = {"id": 10**9, "who": 1000, "day": 10, "pid": 1000, "name": 25, "did": 10, "label": 10}
+    with (
+        estimated({"visits": 10**9, "people": 1000, "days": 10}, distinct),
+        patch.object(RowBuffer, "read", autospec=True, side_effect=RowBuffer.read) as read,
+    ):
+        assert check(visits, sql).moves()
+    assert read.called == is_buffered
