@@ -26,6 +26,7 @@ from .repeating import until
 from .reports import UNWELL, Report, Reports
 
 _TRY_S = 0.5
+_FIRST_REPORT_S = 3.0
 
 log = logging.getLogger("duckraft.node")
 
@@ -57,6 +58,8 @@ class Office:
         Statements that come meanwhile wait. Raises OperationalError (55000) if there is nobody, or it did not work.
         """
         driver, server = self._replica.journal.driver, self._replica.gateway.server
+        if to is None:
+            until(lambda: self._successor() or not self._awaits_report(), min(timeout_s, _FIRST_REPORT_S))
         target = self._successor() if to is None else to
         if target is None or target not in driver.status().membership.voters:
             raise OperationalError(
@@ -114,6 +117,12 @@ class Office:
         status = self._replica.journal.driver.status()
         fit = self._fit(status)
         return max(fit, key=lambda number: (status.matches[number], fit[number].health), default=None)
+
+    def _awaits_report(self) -> bool:
+        """Whether a voter follows this node's log but is not known yet, as just after it has joined."""
+        status = self._replica.journal.driver.status()
+        known = {one.number for one in self._state.members}.intersection(self._reports.heard())
+        return any(status.matches.get(number) for number in status.membership.voters - known - {self._me})
 
     def _fit(self, status: Status) -> Mapping[int, Report]:
         """The others that vote, follow this node's log and may serve, and how they are."""

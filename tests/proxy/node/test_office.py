@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import threading
 import time
 from collections.abc import Iterator
@@ -81,6 +82,16 @@ def test_a_node_that_does_not_vote_yet_is_no_successor() -> None:
     )
     node.state.members.append(replace(node.state.members[0], name="n4", number=4))
     node.heard[4] = Heard(report("n4"), time.monotonic())
+    _steps_down(node)
+    with office(node) as mine:
+        mine.hand_over(None, 10.0)
+    assert node.successors == [2]
+
+
+def test_a_node_that_has_just_joined_is_awaited_as_the_successor() -> None:
+    node = Played()
+    first_report, looks = node.heard.pop(2), itertools.count()
+    node.reports.heard = lambda: node.heard | ({2: first_report} if next(looks) > 3 else {})
     _steps_down(node)
     with office(node) as mine:
         mine.hand_over(None, 10.0)
