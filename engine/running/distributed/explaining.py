@@ -32,7 +32,7 @@ from ..explaining import check_binds, group_routes, keyed_plan, routes_result, t
 from ..reading.row_numbers import with_rowids
 from .names.naming import explained
 from .queries.planning import plan_over
-from .queries.reading import run_plan
+from .queries.reading import run_plan, with_pivot_values
 
 if TYPE_CHECKING:
     from ...catalog.model import GroupedTable
@@ -70,7 +70,7 @@ def _explain_query(
     parameters: Parameters,
     parts: ExplainParts,
 ) -> Result:
-    body = with_rowids(context, body)
+    body = with_pivot_values(context, with_rowids(context, body))
     check_binds(context, body, parts.body_start, parameters)
     start = time.perf_counter()
     found = plan_over(context, sessions, tables, body, parameters, is_explained=True)
@@ -113,8 +113,9 @@ def _explain_route(
     start: int,
     parameters: Parameters,
 ) -> Result:
-    check_binds(context, inner.text, start, parameters)
-    routes = plan_over(context, sessions, tables, inner.text, parameters).plan.routes
+    body = with_pivot_values(context, inner.text)
+    check_binds(context, body, start, parameters)
+    routes = plan_over(context, sessions, tables, body, parameters).plan.routes
     rows: list[Row] = []
     for route in routes:
         if route.table.key in context.gateway.catalog.grouped:

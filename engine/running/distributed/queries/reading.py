@@ -159,7 +159,7 @@ def run_query(
         context.execution.tier, context.execution.was_known = Tier.ROUTE, True
         return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
-    sql = with_values(sql, partial(_pivot_values, context))
+    sql = with_pivot_values(context, sql)
     planned = plan_over(context, sessions, tables, sql, parameters)
     try:
         return _first_rows(context, sessions, planned, sql, parameters)
@@ -173,8 +173,9 @@ def run_query(
         return _first_rows(context, sessions, planned, sql, parameters)
 
 
-def _pivot_values(context: Context, query: str) -> list[str]:
-    return [value for (value,) in context.run_for(None, query).fetchall()]
+def with_pivot_values(context: Context, sql: str) -> str:
+    """A query whose PIVOTs list their values, which DuckDB cannot look up in groups. Raises errors.Error."""
+    return with_values(sql, lambda query: [value for (value,) in context.run_for(None, query).fetchall()])
 
 
 def _first_rows(

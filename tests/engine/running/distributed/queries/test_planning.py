@@ -232,3 +232,9 @@ def test_no_memory_estimate_is_attempted_for_a_fragment_that_reads_moved_rows(ev
     ):
         assert check(events, "SELECT count(*) FROM events a JOIN events b ON a.id = b.id + 1").moves()
     assert {"move_" in call.args[2] for call in asked.call_args_list} == {False}
+
+
+def test_a_pivot_that_does_not_list_its_values_is_explained(events: Both) -> None:
+    sql = "PIVOT (SELECT kind, id FROM events WHERE id < 3) ON kind USING sum(id)"
+    assert 0 < analyzed(events, sql)["bytes"] < FEW_BYTES
+    assert {row[0] for row in events.session.execute(f"EXPLAIN ROUTE {sql}").fetchall()} == {"events"}
