@@ -46,13 +46,13 @@ class RowBuffer:
     def __init__(self, limit_bytes: int | None) -> None:
         self._free_bytes = _MOST_BYTES if limit_bytes is None else min(_MOST_BYTES, limit_bytes // _SHARE)
 
-    def read(self, rows: pa.RecordBatchReader) -> tuple[BufferedRows | pa.RecordBatchReader, bool]:
-        """All rows, and whether they fit into what is left; if not, they are a stream. Raises errors.Error."""
+    def read(self, rows: pa.RecordBatchReader) -> BufferedRows | pa.RecordBatchReader:
+        """All rows: buffered if they fit into what is left, or else as a stream. Raises errors.Error."""
         batches, size = [], 0
         for batch in rows:
             interruption.check()
             batches.append(batch)
             if (size := size + batch.get_total_buffer_size()) > self._free_bytes:
-                return pa.RecordBatchReader.from_batches(rows.schema, chain(iter(batches), rows)), False
+                return pa.RecordBatchReader.from_batches(rows.schema, chain(iter(batches), rows))
         self._free_bytes -= size
-        return BufferedRows(pa.Table.from_batches(batches, rows.schema)), True
+        return BufferedRows(pa.Table.from_batches(batches, rows.schema))

@@ -15,6 +15,7 @@ from .operators import Aggregate, Call, Extend, Node
 from .placement import Placed, Placement, Planning, Scheme
 
 _SLIGHTLY_MORE = 1.25
+"""Skipping the partial aggregate may move this many times the bytes."""
 _FEW_GROUPS = 100
 """Fewer than this do not spread evenly over the places."""
 _ZERO_WITHOUT_ROWS = frozenset({"count", "count_star", "regr_count", "approx_count_distinct"})
@@ -51,7 +52,7 @@ def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_fi
         return _local(node, planning.together(child, node.common_keys, needed, reason, is_final=is_final))
     partial = Placed(phases.first(child.node, node.keys), child.placement)
     if _gains_nothing(planning, node, child, partial, is_final=is_final):
-        reason = "nearly every row is a group of its own"
+        reason = "the GROUP BY keys are nearly unique"
         needed = node.needs(frozenset())
         return _local(node, planning.together(child, node.keys, needed, reason, is_final=is_final))
     final = replace(node, child=partial.node, calls=phases.final)

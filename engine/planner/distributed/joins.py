@@ -1,7 +1,7 @@
 """Plans joins: in which order they are made, and which input moves where.
 
-The order only decides what moves. DuckDB orders the joins between two exchanges again by itself, but for
-those that are fenced.
+The order only decides what moves. DuckDB orders the joins between two exchanges again by itself, unless
+an optimization fence (`OFFSET 0`) stops it.
 """
 
 from __future__ import annotations
@@ -51,7 +51,8 @@ from .pushdown import transparent_columns
 
 _SELECTIVE = 0.5
 """A join that keeps less than this share of the rows is worth making before they move."""
-_FEW = 0.1
+_FENCED_SHARE = 0.1
+"""A semi or anti join is fenced if its left input has less than this share of the right one's rows."""
 _REDUCED_BYTES = 4 * EXCHANGE_BYTES
 """Less than this cannot gain from a reduction, which costs an exchange and a temporary table."""
 _REFERENCE_PENALTY = 1 << 40
@@ -106,7 +107,7 @@ def _fenced(planning: Planning, placed: Placed) -> Placed:
         return placed
     if not planning.is_large(join.right, join.needs(frozenset()), is_final=False):
         return placed
-    is_few = estimator.rows(join.left) < _FEW * estimator.rows(join.right)
+    is_few = estimator.rows(join.left) < _FENCED_SHARE * estimator.rows(join.right)
     return Placed(replace(join, is_fenced=is_few), placed.placement)
 
 
@@ -233,7 +234,7 @@ def _aligned(
     eager: Eager,
     best: Placed,
 ) -> Placed:
-    """The last join that moves rows. A dearer one than the best may spare the aggregate a shuffle of them all."""
+    """The last join that moves rows, partitioned by the GROUP BY keys if that saves a larger shuffle after it."""
     keys = [key for key in eager.common_keys if key.columns <= join.columns]
     if eager.is_applied or not keys or best.placement.keeps_together(keys):
         return best

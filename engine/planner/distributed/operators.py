@@ -368,7 +368,8 @@ class JoinKey:
 class Join(Node):
     """A join. mark: the result of a mark join. is_reduction: the planner has added it to move fewer rows.
 
-    is_sunk: it is a semi join that was moved down its left input already. is_fenced: DuckDB must not do so.
+    is_sunk: it is a semi join that was moved down its left input already. is_fenced: that input is behind an
+    optimization fence, so that DuckDB cannot push the join into it.
     """
 
     kind: JoinKind

@@ -99,7 +99,7 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
     transaction = context.connections.transactions.explicit
     if context.moved_rows is None or context.moved_rows[0] is not transaction:
         context.moved_rows = transaction, RowBuffer(limit_bytes(context.connections))
-    kept, _ = context.moved_rows[1].read(rows)
+    kept = context.moved_rows[1].read(rows)
     if not isinstance(kept, BufferedRows):
         return kept
     if found[2]:

@@ -196,8 +196,10 @@ class Streams:
             return relation
         rows: object = stream
         if buffer is not None:
-            rows, is_buffered = buffer.read(stream.scan())
-            kept = not is_buffered
+            import pyarrow as pa
+
+            rows = buffer.read(stream.scan())
+            kept = isinstance(rows, pa.RecordBatchReader)
         if kept:
             return f"(FROM {self._keep(fragment.name, fragment, relation, rows)})"
         duck.register(self._gateway, _stream_name(fragment), rows)

@@ -8,7 +8,7 @@ import duckdb
 import pyarrow as pa
 
 from duckraft.engine.storage import duck
-from duckraft.engine.storage.buffered import RowBuffer
+from duckraft.engine.storage.buffered import BufferedRows, RowBuffer
 
 LIMIT_BYTES = 32 * 1000
 """Leaves a query 1,000 bytes."""
@@ -21,14 +21,14 @@ def numbers(batches: int) -> pa.RecordBatchReader:
 
 
 def test_rows_that_do_not_fit_come_back_whole_and_in_order() -> None:
-    rows, is_buffered = RowBuffer(LIMIT_BYTES).read(numbers(5))
-    assert not is_buffered
+    rows = RowBuffer(LIMIT_BYTES).read(numbers(5))
+    assert isinstance(rows, pa.RecordBatchReader)
     assert rows.read_all()["n"].to_pylist() == list(range(250))
 
 
 def test_all_relations_of_a_query_share_its_memory() -> None:
     buffer = RowBuffer(LIMIT_BYTES)
-    assert [buffer.read(numbers(batches))[1] for batches in (3, 1, 2, 1, 1)] == [
+    assert [isinstance(buffer.read(numbers(batches)), BufferedRows) for batches in (3, 1, 2, 1, 1)] == [
         False,
         True,
         False,
@@ -39,7 +39,7 @@ def test_all_relations_of_a_query_share_its_memory() -> None:
 
 def test_duckdb_knows_their_number_and_scans_them_repeatedly() -> None:
     with duckdb.connect() as connection:
-        duck.register(connection, "kept", RowBuffer(None).read(numbers(3))[0])
+        duck.register(connection, "kept", RowBuffer(None).read(numbers(3)))
         assert "~150 rows" in duck.rows(connection, "EXPLAIN FROM kept")[0][1]
         assert duck.rows(connection, "SELECT count(*) FROM kept a JOIN kept b ON a.n = b.n + 1") == [(149,)]
 
@@ -47,5 +47,5 @@ def test_duckdb_knows_their_number_and_scans_them_repeatedly() -> None:
 def test_filters_compare_nan_as_duckdb_does() -> None:
     values = pa.table({"x": [1.0, math.nan, None]})
     with duckdb.connect() as connection:
-        duck.register(connection, "kept", RowBuffer(None).read(values.to_reader())[0])
+        duck.register(connection, "kept", RowBuffer(None).read(values.to_reader()))
         assert duck.rows(connection, "SELECT count(*) FROM kept WHERE x > 2") == [(1,)]
