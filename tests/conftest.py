@@ -38,6 +38,9 @@ TIMED = (
 """Folders and files whose tests wait for other programs or nodes: a machine that stands still fails them. Single tests
 elsewhere carry the mark `timed` themselves."""
 
+TIMED_LIMIT_S = 400
+"""A timed test that waits this long fails with its traceback, before `faulthandler_timeout` kills its worker."""
+
 HAS_SECOND_TRY = os.environ.get("DUCKRAFT_SECOND_TRY") == "1"
 """Whether a timed test that fails may run once more. The summary names it all the same."""
 
@@ -50,8 +53,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("no_cover")
         if any(place.is_relative_to(timed) for timed in TIMED):
             item.add_marker("timed")
-        if HAS_SECOND_TRY and item.get_closest_marker("timed") is not None:
-            item.add_marker(pytest.mark.flaky(reruns=1))
+        if item.get_closest_marker("timed") is not None:
+            item.add_marker(pytest.mark.timeout(TIMED_LIMIT_S, func_only=True))
+            if HAS_SECOND_TRY:
+                item.add_marker(pytest.mark.flaky(reruns=1))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

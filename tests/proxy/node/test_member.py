@@ -208,6 +208,7 @@ def test_a_copy_of_the_database_that_was_not_whole_yet_is_no_older_one(
 ) -> None:
     """A node that is interrupted while it takes over another one's files lacks what it had, and may."""
     first = nodes.start("n1")
+    nodes.start("n2", first.address)  # Only a primary sends files, and n1 alone would be no quorum.
     third = nodes.start("n3", first.address)
     nodes.ask("CREATE TABLE t AS SELECT 7 AS a")
     first.high_water.hear(third.links.me.number, third.high_water.own())
@@ -221,7 +222,7 @@ def test_a_copy_of_the_database_that_was_not_whole_yet_is_no_older_one(
         patched.setattr("duckraft.proxy.node.data.Data.catch_up", interrupt)
         with pytest.raises(KeyboardInterrupt):
             nodes.start("n3")
-    assert nodes.start("n3").data.journal.driver.status().membership.voters == {1, 2}
+    assert nodes.start("n3").data.journal.driver.status().membership.voters == {1, 2, 3}
 
 
 def test_a_member_without_its_database_takes_a_copy_and_votes_again(nodes: Nodes) -> None:
