@@ -137,7 +137,7 @@ def with_key_column(strategy: Strategy, name: str, new: KeyColumn) -> Strategy:
 def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
     """Raise NotSupportedError unless every unique key decides on the shard.
 
-    For keys that DuckDB has on the shards already, and for tables over groups: duckraft cannot keep these.
+    For the keys that DuckDB enforces on each shard.
     """
     if strategy.kind == "reference":
         return
@@ -148,8 +148,7 @@ def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
             raise NotSupportedError(
                 f"unique key ({', '.join(key)}) does not contain {(by if shard_key else 'a shard key')}, so "
                 "it cannot be enforced per shard",
-                hint="Shard by columns of the unique key, or drop the constraint and add it again after "
-                "resharding. On a distributed table, every unique key must contain the shard key.",
+                hint="Shard by columns of the unique key, or drop the constraint and add it again after resharding.",
                 position=position,
             )
 

@@ -52,7 +52,7 @@ def mentioned_names(
     be wrong. is_harmless: whether a star uses no column of a table, if the caller knows better.
     """
     root = analysis.root
-    if not isinstance(root, (exp.Select, exp.SetOperation, exp.Pivot)):
+    if not isinstance(root, (exp.Select, exp.SetOperation, exp.Pivot, exp.Update, exp.Delete)):
         return None
     for node in root.find_all(exp.Star, exp.Pivot, exp.Join, exp.Anonymous, exp.Columns):
         if isinstance(node, exp.Star) and not (is_harmless or _means_no_column)(node):

@@ -1,17 +1,27 @@
-"""Equalities between the target of an UPDATE or DELETE and what else it reads, for semi-join reduction.
+"""Semi-join reduction for UPDATE and DELETE: the rows of other tables that can match a row of the target.
 
-Promises: a row whose key occurs nowhere in the target's column has no effect on the statement.
+The target's own filters select its rows, and each equality passes the selection on to one more table.
+Promises: a row that a condition from here rejects has no effect on the statement.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from sqlglot import exp
 
+from ..catalog.model import Catalog
+from ..sql.change import parse_change
 from ..sql.lexer import significant
-from .analysis import Analysis, TableRef, conjuncts, source_count
+from ..types import quote_identifier
+from .analysis import Analysis, TableRef, analyse, conjuncts, source_count
+from .binder import Binder
 from .conditions import has_column, is_ranked
+from .fallback import scan_filter
+from .parsing import DIALECT
+
+_ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Neg, exp.Paren, exp.Literal, exp.Column, exp.Identifier)
+"""What sqlglot writes back with the same meaning."""
 
 
 def target_ref(analysis: Analysis) -> TableRef | None:
@@ -19,51 +29,116 @@ def target_ref(analysis: Analysis) -> TableRef | None:
     return next((ref for ref in analysis.refs if ref.node is analysis.root.this), None)
 
 
-def equated_columns(analysis: Analysis, target: TableRef, ref: TableRef) -> Iterator[tuple[str, str]]:
-    """Pairs of a column of `ref` and one of the target, where `ref` is joined or in a correlated subquery."""
+def needed_rows(
+    analysis: Analysis, catalog: Catalog, binder: Binder, hidden: Collection[str]
+) -> dict[TableRef, str]:
+    """For each table of a statement, a condition for its rows. hidden: names that mean temporary tables."""
+    refs = [ref for ref in analysis.refs if ref.node.db or ref.table.name.lower() not in hidden]
+    needed = {ref: _own_filter(analysis, ref, catalog, binder) for ref in refs}
+    sources = [ref for ref in refs if ref is target_ref(analysis)]
+    for source in sources:  # It grows, with each table at most once.
+        for ref in (one for one in refs if one not in sources):
+            for column, other in _equalities(analysis, source, ref):
+                needed[ref] += f" AND {_occurs_in(source, needed[source], column, other)}"
+                if ref not in sources and _scope_of(ref) is analysis.root:
+                    sources.append(ref)
+    return needed
+
+
+def member_condition(
+    analysis: Analysis, catalog: Catalog, binder: Binder, start: int, end: int, column: str
+) -> str | None:
+    """For `WHERE x IN (subquery)`, with the subquery at this span: that `column` equals x in a row of the target."""
+    target = target_ref(analysis)
+    if target is None or significant(analysis.text[:start])[-2].upper != "IN":
+        return None
+    for condition in _where(analysis.root):
+        query = condition.args.get("query")
+        if isinstance(condition, exp.In) and query is not None and _is_of(condition.this, target):
+            places = [name.meta.get("start", -1) for name in query.find_all(exp.Identifier)]
+            if places and all(start <= place < end for place in places):
+                rows = _own_filter(analysis, target, catalog, binder)
+                return _occurs_in(target, rows, column, condition.this)
+    return None
+
+
+def _own_filter(analysis: Analysis, ref: TableRef, catalog: Catalog, binder: Binder) -> str:
+    """What a statement asks of one table alone. DuckDB can only compare queries, so a write's WHERE is made one."""
     root = analysis.root
-    scope = ref.node.find_ancestor(exp.Select, exp.Subquery, exp.Pivot, exp.Update, exp.Delete)
+    is_filtered = ref.node is root.this or (_join_conditions(root) and not ref.node.args.get("pivots"))
+    if _scope_of(ref) is not root or not isinstance(root, exp.Update | exp.Delete):
+        return scan_filter(analysis, ref, binder) or "true"
+    parts = parse_change(analysis.text) if is_filtered and not is_ranked(ref, root) else None
+    if parts is None or parts.condition is None:
+        return "true"
+    query = analyse(f"SELECT 1 FROM {_relation(ref)} WHERE {parts.condition.text}", catalog)
+    scans = query.refs_of(query.root) if query else ()
+    return (scan_filter(query, scans[0], binder) if query and scans else "") or "true"
+
+
+def _relation(ref: TableRef) -> str:
+    schema, table, alias = map(quote_identifier, (ref.table.schema, ref.table.name, ref.name))
+    return f"{schema}.{table} AS {alias}"
+
+
+def _occurs_in(source: TableRef, rows: str, column: str, value: exp.Expr) -> str:
+    """The condition that `column` equals `value` for one of these rows of `source`."""
+    text = value.sql(dialect=DIALECT)
+    if not isinstance(value, exp.Column):
+        text = f"TRY({text})"  # The statement may never evaluate it for a row that overflows.
+    return f"{quote_identifier(column)} IN (SELECT {text} FROM {_relation(source)} WHERE {rows})"
+
+
+def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator[tuple[str, exp.Expr]]:
+    """Columns of `ref` that must equal an expression over `source`. `ref` is joined, or in a correlated subquery."""
+    root, scope = analysis.root, _scope_of(ref)
     if (
         scope is None
         or is_ranked(ref, scope)
         or ref.node.args.get("pivots")
-        or ref.name.lower() == target.name.lower()
+        or ref.name.lower() == source.name.lower()
     ):
         return
     if isinstance(root, exp.Merge) or ref.node.find_ancestor(exp.Returning):
         return  # These see keys that the target does not have yet.
     if scope is root:
-        is_plain = not any(one.side or one.kind or one.method for one in root.find_all(exp.Join))
+        conditions = _join_conditions(root)
+    elif source_count(scope) == 1 and not scope.find_ancestor(exp.Select, exp.CTE, exp.From, exp.Join):
+        conditions = _where(scope)
     else:
-        is_plain = source_count(scope) == 1 and not scope.find_ancestor(
-            exp.Select, exp.CTE, exp.From, exp.Join
-        )
+        return
     hidden = {ref.name.lower(), *ref.column_names, *(one.alias.lower() for one in scope.expressions)}
-    for condition in _conditions(scope) if is_plain else ():
+    for condition in conditions:
         sides = [side.unnest() for side in condition.iter_expressions()]
         for own, other in (sides, sides[::-1]) if isinstance(condition, exp.EQ) else ():
+            columns = list(other.find_all(exp.Column))
             if (
                 _is_of(own, ref)
-                and _is_of(other, target)
-                and (other.text("table") or other.name).lower() not in hidden
+                and columns
+                and all(isinstance(node, _ARITHMETIC) for node in other.walk())
+                and all(
+                    _is_of(one, source) and (one.table or one.name).lower() not in hidden for one in columns
+                )
             ):
-                yield own.name, other.name
+                yield own.name, other
 
 
-def member_column(analysis: Analysis, target: TableRef, start: int, end: int) -> str | None:
-    """The column of the target in `WHERE column IN (subquery)`, for the subquery with this span."""
-    if significant(analysis.text[:start])[-2].upper != "IN":
-        return None
-    for condition in _conditions(analysis.root):
-        query = condition.args.get("query")
-        if isinstance(condition, exp.In) and query is not None and _is_of(condition.this, target):
-            places = [name.meta.get("start", -1) for name in query.find_all(exp.Identifier)]
-            if places and all(start <= place < end for place in places):
-                return str(condition.this.name)
-    return None
+def _scope_of(ref: TableRef) -> exp.Expr | None:
+    return ref.node.find_ancestor(exp.Select, exp.Subquery, exp.Pivot, exp.Update, exp.Delete)
 
 
-def _conditions(scope: exp.Expr) -> list[exp.Expr]:
+def _join_conditions(root: exp.Expr) -> list[exp.Expr]:
+    """What holds for every joined row of a write; nothing unless all its joins are inner joins."""
+    joins = list(root.find_all(exp.Join))
+    if any(one.side or one.kind.upper() not in ("", "INNER", "CROSS") or one.method for one in joins):
+        return []
+    own = [one for one in joins if one.find_ancestor(exp.Select, exp.Subquery, exp.Pivot) is None]
+    on = [condition for join in own for condition in conjuncts(join.args.get("on"))]
+    # A bare name in ON means a column of that join, even if the target has one of the same name.
+    return _where(root) + [one for one in on if all(column.table for column in one.find_all(exp.Column))]
+
+
+def _where(scope: exp.Expr) -> list[exp.Expr]:
     where = scope.args.get("where")
     return conjuncts(where and where.this)
 

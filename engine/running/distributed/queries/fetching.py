@@ -25,10 +25,10 @@ from ....gateway.composed import Composed, at_position, check, numbered_from
 from ....gateway.connections.carrying import make_like
 from ....gateway.connections.transport import arrived
 from ....gateway.listing import listing_sql
-from ....planner.analysis import Analysis, TableRef, analyse
-from ....planner.fallback import scan_filter
+from ....planner.analysis import analyse
+from ....planner.gather import mentioned_names, needed_columns
 from ....planner.row_numbers import with_row_numbers
-from ....planner.target_keys import equated_columns, member_column, target_ref
+from ....planner.target_keys import member_condition, needed_rows
 from ....results.opening import WantsArrow, exactly
 from ....results.row_source import BATCH_ROWS
 from ....shards.elsewhere import empty_table
@@ -235,14 +235,16 @@ class _Rewrite:
     def subqueries(self, text: str) -> str:
         """Fetch the outermost subqueries that need neither a column nor a CTE from outside."""
         tables = _relation_starts(text)
-        analysis = None if self._target is None else analyse(text, self._context.gateway.placed)
-        target = analysis and target_ref(analysis)
+        placed = self._context.gateway.placed
+        analysis = None if self._target is None else analyse(text, placed)
         for start, end in reversed(_subqueries(text)):
             query = text[start:end]
             is_closed = all(start + at in tables for at in _relation_starts(query))
             if is_closed and is_remote(self._context, query) and self._binds(query):
-                if analysis and target and (column := member_column(analysis, target, start, end)):
-                    query = f"SELECT DISTINCT * FROM ({query}\n) AS members(v) WHERE {_occurs_in(target, column, 'v')}"
+                with self._context.binder.given(self._parameters) as binder:
+                    is_member = analysis and member_condition(analysis, placed, binder, start, end, "v")
+                if is_member:
+                    query = f"SELECT DISTINCT * FROM ({query}\n) AS members(v) WHERE {is_member}"
                 text = f"{text[:start]}SELECT * FROM {self._stored(query)}{text[end:]}"
         return text
 
@@ -255,27 +257,22 @@ class _Rewrite:
         nodes = {
             node.parts[0].meta.get("start"): node for node in analysis.root.find_all(exp.Table) if node.parts
         }
-        refs = {ref.start: ref for ref in analysis.refs}
+        with context.binder.given(self._parameters) as binder:
+            rows = needed_rows(analysis, context.gateway.placed, binder, context.temporaries)
+        names = mentioned_names(analysis)
+        needed = {
+            ref.start: f"SELECT {needed_columns(ref.table, names)} FROM {user_table(ref.table)} WHERE {condition}"
+            for ref, condition in rows.items()
+        }
         for one in reversed(references(significant(text)).names):
             query = f"SELECT * FROM {text[one.start : one.end]}"
             if one.sort is Sort.RELATION and one.start in nodes and is_remote(context, query):
-                if one.start in refs and one.name[-1].lower() not in context.temporaries:
-                    query = self._needed(analysis, refs[one.start])
+                query = needed.get(one.start, query)
                 if query not in stored:
                     stored[query] = self._stored(query)
                 alias = "" if nodes[one.start].alias else f" AS {quote_identifier(one.name[-1])}"
                 text = f"{text[: one.start]}{stored[query]}{alias}{text[one.end :]}"
         return text
-
-    def _needed(self, analysis: Analysis, ref: TableRef) -> str:
-        """A query for the rows of a table that pass its filters and have a partner in the target."""
-        with self._context.binder.given(self._parameters) as binder:
-            conditions = [scan_filter(analysis, ref, binder) or "true"]
-        if self._target is not None and (target := target_ref(analysis)):
-            conditions += [
-                _occurs_in(target, other, own) for own, other in equated_columns(analysis, target, ref)
-            ]
-        return f"SELECT * FROM {user_table(ref.table)} WHERE {' AND '.join(conditions)}"
 
     def joined(self, text: str) -> str:
         """Fetch the rows that have a match, if a write joins one relation and ignores its other rows."""
@@ -313,11 +310,6 @@ class _Rewrite:
         with fetched(context, with_rowids(context, query), self._parameters) as rows:
             duck.execute(connection, f"CREATE TEMP TABLE {name} AS {with_collations(rows, collations)}")
         return name
-
-
-def _occurs_in(target: TableRef, column: str, value: str) -> str:
-    """The condition that the column `value` equals `column` in some row of the target."""
-    return f"{quote_identifier(value)} IN (SELECT {quote_identifier(column)} FROM {user_table(target.table)})"
 
 
 def _alias_of(source: str) -> str | None:

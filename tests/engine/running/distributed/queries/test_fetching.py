@@ -86,6 +86,9 @@ def test_changes_read_tables_of_either_kind_by_the_changed_row(begin: bool) -> N
         "UPDATE here SET w = x.v FROM (SELECT id, v + 1 AS v FROM t) AS x WHERE x.id = a",
         "UPDATE here SET w = v FROM t, range(3) r(n) WHERE t.id = here.a AND n = 1",
         "UPDATE here SET w = (SELECT v FROM t WHERE t.id = here.a)",
+        "UPDATE here SET w = u.v FROM t, t AS u WHERE t.id = here.a AND u.id = t.id + 1",
+        "UPDATE here SET w = u.v FROM t JOIN t AS u ON u.id = t.v WHERE t.id = here.a",
+        "DELETE FROM here WHERE EXISTS (FROM t WHERE t.id = here.a * 2 - 1 AND v = 1)",
         "DELETE FROM here USING doubled WHERE id = a AND v > 2",
         "DELETE FROM here USING t, t AS u WHERE t.id = here.a AND u.id = here.a AND u.v = 1",
         "DELETE FROM here WHERE NOT EXISTS (FROM t WHERE id = a AND v > 1)",
@@ -116,6 +119,40 @@ def test_a_write_to_a_local_table_fetches_only_the_rows_that_match(
         both.change(sql)
         both.check("FROM here")
     assert 0 < max(counts) <= 8
+
+
+@pytest.mark.parametrize(
+    ("sql", "fetched"),
+    [
+        ("UPDATE here SET w = (SELECT v FROM t WHERE t.id = here.a) WHERE a = 7", [(1, 2)]),
+        ("UPDATE here h SET w = u.v FROM t, t u WHERE t.id = h.a AND u.id = t.v AND h.a = 7", [(1, 2)] * 2),
+        ("DELETE FROM here WHERE a = 7 AND EXISTS (FROM t WHERE id = a + 1)", [(1, 1)]),
+        ("DELETE FROM here WHERE a IN (SELECT id FROM t) AND w = 0 AND a < 2", [(2, 1)]),
+        ("UPDATE here SET w = (SELECT v FROM t WHERE id = a) WHERE a = 7 OR a = 8", [(2, 2)]),
+        ("UPDATE here SET w = 5 FROM t LEFT JOIN t u ON u.id = t.v WHERE t.id = a AND u.id IS NULL", None),
+        ("UPDATE here SET w = (SELECT v FROM t WHERE id = a + 1) WHERE w = 0", [(99, 2)]),
+    ],
+)
+def test_the_filters_of_a_local_target_limit_the_rows_and_columns_that_are_fetched(
+    sql: str, fetched: list[tuple[int, int]] | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sizes, store = [], fetching._Rewrite._stored
+
+    def measured(rewrite: Any, query: str) -> str:
+        name = store(rewrite, query)
+        rows = both.session.context.connections.gateway.execute(f"FROM {name}").fetchall()
+        sizes.append((len(rows), len(rows[0])))
+        return name
+
+    monkeypatch.setattr(fetching._Rewrite, "_stored", measured)
+    with opened("east", "west") as both:
+        both.create("t", "(id BIGINT PRIMARY KEY, v INTEGER, s VARCHAR)", "ON GROUPS (east, west)")
+        both.create("here", "(a BIGINT PRIMARY KEY, w INTEGER)", "SHARD BY HASH (a)")
+        both.change("INSERT INTO t SELECT range, range % 4, 'unused' FROM range(100)")
+        both.change(f"INSERT INTO here SELECT range, 0 FROM range(100) UNION ALL SELECT {2**63 - 1}, 1")
+        both.change(sql)
+        both.check("FROM here")
+    assert fetched is None or sizes == fetched
 
 
 def test_a_write_to_a_local_table_reads_the_real_rowid(session: Session) -> None:
