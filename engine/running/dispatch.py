@@ -28,7 +28,7 @@ from . import administering, explaining, fencing, local, locks, settings, switch
 from .configuring import dependencies, on_commit, paths
 from .context import Context
 from .defining import definitions
-from .dml import changes, listed_rows, small_writes, temporary
+from .dml import changes, listed_rows, temporary
 from .permitting import permission
 from .reading import fragments, queries
 from .reading.own_rows import seeing_own
@@ -452,7 +452,8 @@ def _run_known(context: Context, statement: Statement, parameters: Parameters) -
     if not context.gateway.placed.tables or _NEVER_KNOWN.match(sql := statement.written):
         _spill(context, statement)
         return None
-    from .dml.point import execution as point  # Late: it needs sqlglot.
+    from .dml import small_writes  # Late: both need sqlglot.
+    from .dml.point import execution as point
 
     transaction = context.connections.transactions.current
     if transaction is None or not transaction.implicit:  # Else it is a part of another statement.

@@ -21,7 +21,7 @@ from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...planner.comparison import Constant
 from ...sql.classify import StatementKind, begins_as_write
-from ...sql.determinism import is_replayable, may_be_zoned, mentions_time_zone, without_instants
+from ...sql.determinism import is_replayable, without_instants
 from ...sql.fingerprint import fingerprint, number_parameters, with_literals
 from ...sql.insert import parse_insert
 from ...sql.lexer import Kind, significant
@@ -50,9 +50,7 @@ class WriteShape:
 
     verb: the first word. tag: the command tag without the number of rows.
     parameter_count: how many values it takes, if they are a sequence.
-    is_replayable: whether its text has the same effect each time that it runs on the same rows of its keys, under the
-    same settings. has_instants: whether it has once values stand in place of `now()` and its like. is_zoned: whether
-    the time zone among these settings matters, whatever the parameters. returning: whether it gives rows.
+    is_replayable: whether it may run, and be logged, as it is written. returning: whether it gives rows.
     updates_several: whether it has several rows for those that are in conflict with them.
     keys: those that duckraft keeps, if it can break any.
     """
@@ -63,8 +61,6 @@ class WriteShape:
     tag: str
     parameter_count: int
     is_replayable: bool
-    has_instants: bool
-    is_zoned: bool
     returning: bool
     updates_several: bool
     pinned: PinnedRows | DealtRows
@@ -79,7 +75,7 @@ class WriteShape:
         shards = {shard for shard, _ in keys or ()}
         if keys is None or len(shards) != 1:
             return None
-        return KnownWrite(self, shards.pop(), keys, self.is_zoned or _any_zoned(parameters), literals)
+        return KnownWrite(self, shards.pop(), keys, literals)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -87,29 +83,18 @@ class KnownWrite:
     """One statement of a known shape.
 
     shard: the number of the database's shard that runs it. keys: those of all rows that it reads or writes, for the
-    locks. is_zoned: whether the session's time zone may matter. literals: those of its text.
+    locks. literals: those of its text.
     """
 
     shape: WriteShape
     shard: int
     keys: tuple[PinnedKey, ...]
-    is_zoned: bool
     literals: Sequence[str]
 
     def may_have_lost(self, count: int) -> bool:
         """Whether several rows for one key can be the reason why only so many were written."""
         given = self.shape.pinned.count
         return self.shape.updates_several and count < given and len(self.keys) < given
-
-
-_ZONELESS = frozenset({type(None), bool, int, float, str, bytes})
-
-
-def _any_zoned(parameters: Parameters) -> bool:
-    if not parameters:
-        return False
-    values = parameters.values() if isinstance(parameters, Mapping) else parameters
-    return any(type(value) not in _ZONELESS and may_be_zoned(value) for value in values)
 
 
 class WriteShapes:
@@ -126,7 +111,7 @@ class WriteShapes:
         return len(self._shapes)
 
     def find(self, text: str, parameters: Parameters) -> KnownWrite | None:
-        """The write that a text is; None if its shape is not known, or it is none for the fast road."""
+        """The write that a text is; None if its shape is not known, or it is none that qualifies."""
         found = self.shape_of(text, has_parameters=parameters is not None)
         return None if found is None else found[0].known(parameters, found[1])
 
@@ -213,16 +198,13 @@ class WriteShapes:
         pinned = pinned_values(self._gateway, table, parts, text)
         if pinned is None or mixes_up(parts, pinned.count):
             return None
-        replayable, instants = self._replayable(table, text)
         return WriteShape(
             table,
             self._gateway.catalog.version,
             "INSERT",
             "INSERT 0",
             parameter_count(text),
-            replayable,
-            instants,
-            instants or mentions_time_zone(text, _types(table), None),
+            self._is_replayable(table, text),
             parts.returning,
             parts.updates_several,
             pinned,
@@ -233,30 +215,26 @@ class WriteShapes:
         if planned is None or planned.pinned is None or planned.places_rows:
             return None
         parts = planned.parts
-        replayable, instants = self._replayable(planned.table, text)
         return WriteShape(
             planned.table,
             self._gateway.catalog.version,
             parts.verb,
             parts.verb,
             parameter_count(text),
-            replayable,
-            instants,
-            instants or mentions_time_zone(text, _types(planned.table), None),
+            self._is_replayable(planned.table, text),
             parts.returning is not None,
             False,
             planned.pinned,
         )
 
-    def _replayable(self, table: Table, text: str) -> tuple[bool, bool]:
-        """Whether a text is replayable as it is; whether it is only with values in place of `now()` and its like."""
+    def _is_replayable(self, table: Table, text: str) -> bool:
+        """Whether the WAL may store a text, with values in place of `now()`. A group decides that for itself."""
+        if table.is_distributed:
+            return True
         defaults = [
             one.default for one in insertable_columns(self._gateway, table) if one.default is not None
         ]
-        own = own_names(self._gateway)
-        if is_replayable(text, defaults, own):
-            return True, False
-        return False, is_replayable(without_instants(text), defaults, own)
+        return is_replayable(without_instants(text), defaults, own_names(self._gateway))
 
 
 _remembered = lru_cache(CAPACITY)(fingerprint)
@@ -303,10 +281,6 @@ def _with_slot(constant: Constant, slots: Mapping[str | int, int]) -> Constant |
         return constant
     slot = slots.get(constant.literal)
     return None if slot is None else replace(constant, slot=slot)
-
-
-def _types(table: Table) -> list[str]:
-    return [column.type for column in table.columns]
 
 
 def parameter_count(text: str) -> int:
