@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from . import forking
 from .access.masking import masked
@@ -28,6 +28,7 @@ from .results.opening import Always, WantsArrow
 from .results.result import Result
 from .results.row_source import BATCH_ROWS, RowSource
 from .running import dispatch
+from .running.cached_plans import CachedPlan, CachedPlans
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
 from .running.dml import borrowing, temporary
@@ -44,7 +45,7 @@ from .sql.statement import Statement
 from .storage import duck
 from .storage.interruption import Running
 from .transactions.transaction import State
-from .types import Parameters, Row, quote_string
+from .types import Parameters, quote_string
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -54,7 +55,6 @@ if TYPE_CHECKING:
     from .planner.plan import Plan
     from .resolving.resolver import Resolver
     from .running.describing import Described
-    from .running.dml.point.lookups import Lookup
     from .sql.search_path import SearchPath
     from .transactions.transaction import Transaction
 
@@ -104,6 +104,7 @@ class Session:
         self.context.subscribe = _subscribe
         self.is_counted = True
         """Whether the monitor hears of its statements."""
+        self.cached_plans = CachedPlans(self.context)
         self._resolver: Resolver | None = None
         self._running: Running | None = None
         self._open: weakref.ref[Result] | None = None
@@ -135,6 +136,11 @@ class Session:
         if not isinstance(sql, str):
             raise TypeError(f"statement must be a str, not {type(sql).__name__}")
         is_translated, written = written is not None, sql if written is None else written
+        is_final = rows is None and (is_translated or self.context.dialect is Dialect.DUCKDB)
+        cached = self.cached_plans.get(sql) if is_final else None
+        if cached is not None and cached.is_exact and (result := self.try_cached(cached, parameters, arrow)):
+            return result
+        given, epoch = sql, self.cached_plans.epoch()
         running = self._begin(written, parameters)
         execution = self.context.execution
         try:
@@ -169,6 +175,8 @@ class Session:
             self.context.wants_arrow = None
             running.leave()
             self.context.limits.leave()
+        if is_final and sql is given and (execution.is_point or result.tag == "BEGIN"):
+            self.cached_plans.learn(sql, self.statement, epoch, has_parameters=bool(parameters))
         if not result.streaming:
             execution.rows = max(result.rowcount, result.kept_rows)
             running.end()
@@ -182,6 +190,36 @@ class Session:
         if result.streaming:
             self._open, self._open_source = weakref.ref(result), result.source
         return result
+
+    def try_cached(
+        self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
+    ) -> Result | None:
+        """As `execute`, for a plan of `cached_plans`; None if nothing was done, since it needs more than memory.
+
+        It never waits or raises, so an event loop may call it.
+        """
+        context = self.context
+        if self._open is not None or not context.limits.enter(None):
+            return None
+        began_at, began_s = time.time(), time.monotonic()
+        execution = Execution(plan.shown, self.name, began_at, self.client.user, parameters)
+        context.execution, context.wants_arrow = execution, arrow
+        try:
+            result = None if self._closed else self.cached_plans.try_run(plan, parameters)
+        finally:
+            context.wants_arrow = None
+            context.limits.leave()
+        if result is not None:
+            self.statement, self.since = plan.shown, began_at
+            execution.rows = max(result.rowcount, result.kept_rows)
+            if self._is_monitored:
+                context.gateway.monitor.finish(execution, time.monotonic() - began_s)
+        return result
+
+    @property
+    def _is_monitored(self) -> bool:
+        """What another node sends is counted there."""
+        return self.is_counted and self.context.gateway.monitor.is_on and not self.client.node
 
     def _execute_again(self, sql: str, parameters: Parameters, written: str, types: Sequence[str]) -> Result:
         """Run a query once more, for Arrow of these types. What it has to tell was told the first time."""
@@ -324,8 +362,7 @@ class Session:
         self.statement, self.since = statement, time.time()
         execution = Execution(statement, self.name, self.since, self.client.user, parameters)
         self.context.execution = execution
-        is_counted_elsewhere = bool(self.client.node)
-        if self.is_counted and self.context.gateway.monitor.is_on and not is_counted_elsewhere:
+        if self._is_monitored:
             running.on_end = partial(self.context.gateway.monitor.finish, execution)
         return running
 
@@ -363,28 +400,6 @@ class Session:
             known = describe(self.context, sql, declared)
             self.database.descriptions.keep(key, known)
         return known
-
-    def lookup(self, sql: str) -> Lookup | None:
-        """A prepared query as a lookup in the row cache; None if it is none.
-
-        Raises errors.Error if the client may not run it.
-        """
-        version = self.context.gateway.catalog.version
-        if self.client.protocol != EMBEDDED:
-            permission.check(self.context, Statement(sql))
-        from .running.dml.point.lookups import find_lookup  # Late: it needs sqlglot.
-
-        return find_lookup(self.context, sql, version)
-
-    def look_up(self, lookup: Lookup, sql: str, parameters: list[Any]) -> list[Row] | None:
-        """The rows of a lookup, counted as a statement, if they are in memory; else None. Never blocks."""
-        began = time.time()
-        rows = None if self._closed or self.in_transaction else lookup.cached(self.context, parameters)
-        if rows is not None:
-            self.statement, self.since = sql, began
-            execution = Execution(sql, self.name, began, self.client.user, parameters, rows=len(rows))
-            self.context.gateway.monitor.finish(execution, time.time() - began)
-        return rows
 
     def catch_up(self) -> None:
         """Wait until the session's node of a cluster shows what its reads must include now. Raises errors.Error."""

@@ -1,8 +1,8 @@
 """One client's socket, whatever it speaks: bytes in, messages to a worker, bytes out.
 
-The event loop only moves bytes. Messages are handled by a worker thread, one after the other, which is taken when the
-first comes and given back when none is left. A worker of a client that is not encrypted reads and writes the socket
-itself for as long as more keeps coming (`direct.py`).
+The event loop moves bytes, and answers what needs no wait. Other messages are handled by a worker thread, one after the
+other, which is taken when the first comes and given back when none is left. A worker of a client that is not encrypted
+reads and writes the socket itself for as long as more keeps coming (`direct.py`).
 Promises: messages are handled in order, by one thread at a time; a client that sends faster than it is served, or reads
 slower, is slowed down, in bounded memory; when the client is gone its statement is cancelled and its session closed.
 Leaves to others: what the bytes mean (the protocols' subclasses, as `speaking.py` asks), how many clients there may be
@@ -90,8 +90,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._is_reading = False
         """Whether it does at this moment."""
         self._owned_at = 0.0
-        self._for_loop = b""
-        """What the worker has read and leaves to the loop."""
+        self._was_answered_at_once = False
         self._writable = True
         self._gathered: list[Piece] = []
         self._gathered_bytes = 0
@@ -293,19 +292,12 @@ class Connection(asyncio.Protocol, Speaking[M]):
         if self.lost:
             return
         # Only a worker waits for a client that does not read its answers.
-        is_quick = not self._working and self._writable
-        if is_quick:
-            answer = self.known_answer(data)
-            if answer is not None:
-                self._write(answer)
-                return
-        self._received_bytes += len(data)
-        messages = self._messages(data)
-        if is_quick and (answer := self.look_up(messages)) is not None:
-            self._received_bytes = 0
+        if not self._working and self._writable and (answer := self.answer_at_once(data)) is not None:
             self._write(answer)
+            self._was_answered_at_once = True
             return
-        self._put(messages)
+        self._received_bytes += len(data)
+        self._put(self._messages(data))
 
     def eof_received(self) -> bool:
         """asyncio: the client sends nothing more."""
@@ -387,7 +379,11 @@ class Connection(asyncio.Protocol, Speaking[M]):
             limits = self.server.limits
             self._is_full = len(self._inbox) >= limits.inbox or self._received_bytes >= limits.inbox_bytes
         if starts:
-            self._own()
+            if (
+                not self._was_answered_at_once
+            ):  # Otherwise the next message is likely to be for the loop again.
+                self._own()
+            self._was_answered_at_once = False
             self.server.workers.start(self._work)
         self._pause_or_resume()
 
@@ -425,12 +421,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self._is_reading = True
         direct = self._direct
         data = direct.read() if direct is not None else None
-        if data and self.belongs_to_loop(data):
-            with self._changed:
-                self._is_reading = False
-                self._for_loop = data
-            return False
-        answer = self.known_answer(data) if data else None
+        answer = self.answer_at_once(data) if data else None  # Then the loop can answer the next as well.
         if answer is not None:
             self.send(answer)
             self.flush()
@@ -454,16 +445,9 @@ class Connection(asyncio.Protocol, Speaking[M]):
             was_owned, self._is_owned = self._is_owned, False
             self._working = False
             self.last_used_at = time.monotonic()
-            data, self._for_loop = self._for_loop, b""
         if was_owned:
-            self.server.loop.call_soon_threadsafe(self._take_back, data)
+            self.server.loop.call_soon_threadsafe(self._pause_or_resume)
         return True
-
-    def _take_back(self, data: bytes) -> None:
-        """Read again, after a worker has. data: what it has read and left. In the event loop."""
-        self._pause_or_resume()
-        if data:
-            self.data_received(data)
 
     def _write_directly(self, data: bytes) -> bytes:
         """Send what can be sent at once; what is left of it. In a worker. Raises ConnectionLost."""

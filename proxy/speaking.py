@@ -58,16 +58,11 @@ class Speaking(Generic[M]):
             messages.append(Fatal(error))
         return messages
 
-    def known_answer(self, data: bytes) -> bytes | None:  # noqa: ARG002  (for those who know some)
-        """What answers these bytes without anything being done; None for nearly all. Nothing else is under way."""
-        return None
+    def answer_at_once(self, data: bytes) -> bytes | None:  # noqa: ARG002  (for those who answer some)
+        """Do what these bytes ask for, if that needs no wait, and give the answer; else do nothing, and give None.
 
-    def belongs_to_loop(self, data: bytes) -> bool:  # noqa: ARG002  (for those who take some)
-        """Whether these bytes may be for `look_up`, so that the loop must see them. Called in a worker."""
-        return False
-
-    def look_up(self, messages: list[M | Fatal]) -> bytes | None:  # noqa: ARG002  (for those who take some)
-        """The answer to messages that only look up a cached row; None for any others. Called in the event loop."""
+        Called in the event loop or a worker, while nothing else is under way.
+        """
         return None
 
     def handle(self, message: M) -> None:

@@ -13,6 +13,7 @@ import re
 
 from ..lazy import regex
 from ..sql.lexer import scan
+from ..sql.remembering import by_text
 from .harmless import CLAUSES, words
 from .hiding import hidden_parts
 
@@ -58,6 +59,7 @@ _SETS = re.compile(r"(?<!update)\s+set\s")
 _MAY_SET = frozenset({"update", "with"})
 
 
+@by_text
 def is_plain(sql: str) -> bool:
     """Whether a text reads or changes rows and has no sign of a secret, so that its parameters have none either."""
     lowered = sql.lower()

@@ -37,7 +37,8 @@ class Catalogs:
 
     def __init__(self, store: CatalogStore | MemoryCatalogStore, catalog: Catalog) -> None:
         self._store = store
-        self._in_force = catalog
+        self.in_force = catalog
+        """What statements go by. Only this class sets it."""
         self._noted: Catalog | None = None
         self.on_roles: Callable[[], None] = lambda: None
         """Called when other roles have come into force than there were; must not block."""
@@ -48,11 +49,6 @@ class Catalogs:
         self.uncommitted_version = 0
         """The version of the last catalog in force that had something uncommitted."""
         self._watch: Callable[[Catalog], Catalog] | None = None
-
-    @property
-    def in_force(self) -> Catalog:
-        """What statements go by."""
-        return self._in_force
 
     @property
     def noted(self) -> Catalog | None:
@@ -86,21 +82,21 @@ class Catalogs:
         """Put a catalog in force after the change that was noted for it, which all shards have made. Never raises."""
         self.adopt(self._following(catalog))
         with suppress(Error):
-            self._save(self._in_force)
+            self._save(self.in_force)
 
     def amend(self, amended: Callable[[Catalog], Catalog]) -> None:
         """Make a change that lasts whatever becomes of one that was noted."""
         interruption.decide()
         noted = None if self._noted is None else amended(self._noted)
-        catalog = amended(self._in_force)
+        catalog = amended(self.in_force)
         self._save(noted or catalog)
-        self._in_force, self._noted = catalog, noted
+        self.in_force, self._noted = catalog, noted
 
     def adopt(self, catalog: Catalog) -> None:
         """Put a catalog in force that is saved already."""
         if catalog.uncommitted is not None:
             self.uncommitted_version = catalog.version
-        before, self._in_force, self._noted = self._in_force, catalog, None
+        before, self.in_force, self._noted = self.in_force, catalog, None
         if before.access is not catalog.access and before.access.roles != catalog.access.roles:
             self.on_roles()
         if before.archive != catalog.archive:
@@ -113,7 +109,7 @@ class Catalogs:
         self._noted = catalog
 
     def _save(self, catalog: Catalog) -> None:
-        known = self._in_force
+        known = self.in_force
         if known.standby is not None and replace(catalog, archive=known.archive) != known:
             raise takes_no_changes()
         with self.saving(catalog):
@@ -121,5 +117,5 @@ class Catalogs:
 
     def _following(self, catalog: Catalog) -> Catalog:
         """A catalog with the owners and grants that it takes over from the one in force."""
-        following = catalog.following(self._in_force, MAKER.get())
+        following = catalog.following(self.in_force, MAKER.get())
         return following if self._watch is None else self._watch(following)

@@ -15,6 +15,7 @@ from ..access.builtin import READING_FILES
 from ..errors import ProgrammingError
 from ..lazy import regex
 from ..sql.lexer import significant
+from ..sql.remembering import by_text
 from ..storage import duck
 
 SCHEMA = "memory.duckraft_closed"
@@ -47,6 +48,7 @@ def closed(search_path: str) -> str:
     return f"{search_path},{SCHEMA}"
 
 
+@by_text
 def check(sql: str) -> None:
     """Raise ProgrammingError if a statement names a function that reads files by its full name."""
     folded = sql.lower()

@@ -104,7 +104,7 @@ class Gateway:
         self.transactions.indexes_written = self.expression_indexes.written
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
-        self.transactions.is_standby = lambda: self.catalog.standby is not None
+        self.transactions.is_standby = lambda: self.catalogs.in_force.standby is not None
         self.catalogs.on_roles = lambda: self.access.end_lost()
         self.shard_files = ShardFiles(directory, instance, self.transactions, self.catalogs)
         self.views = GatewayViews(instance, self.catalogs)

@@ -48,14 +48,16 @@ class ShardVersions:
         """For as long as these shards of the database are written to, commit or rollback included."""
         changed = list(numbers)
         with self._lock:
-            self._writers.update(changed)
+            for number in changed:
+                self._writers[number] += 1
         self._told.count += 1
         try:
             yield
         finally:
             with self._lock:
-                self._changes.update(changed)
-                self._writers.subtract(changed)
+                for number in changed:
+                    self._changes[number] += 1
+                    self._writers[number] -= 1
                 self._total += 1
 
     @property

@@ -40,6 +40,8 @@ class Execution:
     """Those of the database that it needed."""
     was_known: bool = False
     """Whether what is known of statements like it has spared it its planning."""
+    is_point: bool = False
+    """Whether it has run on a write set or the row cache."""
     plan: Plan | None = None
     """That of a query, if it has one."""
     planning_s: float = 0.0

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 from ..planner.costs import Cost, Periods, Step, StepState
+from .execution import Execution
 
 CHANGE = "change"
 """The name under which a statement counts that changes data, which has no fragments."""
@@ -89,9 +90,11 @@ class Work:
 
 
 @contextmanager
-def recording() -> Iterator[Recorder]:
-    """Count what the statement does that this thread runs inside."""
+def recording(execution: Execution | None = None) -> Iterator[Recorder]:
+    """Count what the statement does that this thread runs inside. execution: shows the counts from now on."""
     recorder = Recorder()
+    if execution is not None:
+        execution.costs, execution.periods, execution.steps = recorder.parts, recorder.periods, recorder.steps
     token = _current.set(recorder)
     try:
         yield recorder

@@ -36,10 +36,15 @@ def needed_rows(
     refs = [ref for ref in analysis.refs if ref.node.db or ref.table.name.lower() not in hidden]
     needed = {ref: _own_filter(analysis, ref, catalog, binder) for ref in refs}
     sources = [ref for ref in refs if ref is target_ref(analysis)]
+    # No other local table may pass rows on: the write reads it again, at a later snapshot, and has not locked it.
     for source in sources:  # It grows, with each table at most once.
-        for ref in (one for one in refs if one not in sources):
+        for ref in (one for one in refs if one not in sources and one.table.is_distributed):
             for column, other in _equalities(analysis, source, ref):
-                needed[ref] += f" AND {_occurs_in(source, needed[source], column, other)}"
+                condition = _occurs_in(source, needed[source], column, other)
+                # DuckDB casts between more types for `=` than for IN.
+                if binder.describe(f"SELECT 1 FROM {_relation(ref)} WHERE {condition}") is None:
+                    continue
+                needed[ref] += f" AND {condition}"
                 if ref not in sources and _scope_of(ref) is analysis.root:
                     sources.append(ref)
     return needed

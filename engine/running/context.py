@@ -19,6 +19,7 @@ from ..gateway.sessions import Client
 from ..monitoring.execution import Execution
 from ..sql.dialect import Dialect
 from ..sql.isolation import Isolation
+from ..sql.remembering import by_text
 from ..sql.statement import Statement
 from ..transactions.locks import Resource
 from . import switches
@@ -41,6 +42,9 @@ if TYPE_CHECKING:
     from .forwarding.at_primary import AtPrimary
     from .forwarding.read_consistency import ReadConsistency
     from .prepared import Prepared
+
+
+_statement = by_text(Statement)
 
 
 class GroupDdl(Protocol):
@@ -209,7 +213,7 @@ class Context:
 
     def run(self, sql: str, parameters: Parameters = None) -> Result:
         """Run another statement of the session, as a part of the one that runs. Raises errors.Error."""
-        return self._run(self, Statement(sql), parameters)
+        return self._run(self, _statement(sql), parameters)
 
     def run_for(self, wants_arrow: WantsArrow | None, sql: str, parameters: Parameters = None) -> Result:
         """As `run`, with rows in the form that the caller needs instead of the client's. Raises errors.Error."""

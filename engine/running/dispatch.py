@@ -32,6 +32,7 @@ from .dml import changes, listed_rows, temporary
 from .permitting import permission
 from .reading import fragments, queries
 from .reading.own_rows import seeing_own
+from .transactions import transact
 
 if TYPE_CHECKING:
     from ..gateway.cluster import Cluster
@@ -40,12 +41,6 @@ _Handler = Callable[[Context, Statement, Parameters], Result]
 
 
 # The program starts without the modules of statements that are rare, and take long to load.
-
-
-def _transact(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .transactions import transact
-
-    return transact(context, statement, parameters)
 
 
 def _transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -123,7 +118,6 @@ _HANDLERS: dict[StatementKind, _Handler] = {
     StatementKind.COMMENT: definitions.define,
     StatementKind.DROP: definitions.define,
     StatementKind.ALTER: _alter,
-    StatementKind.TRANSACTION: _transact,
     StatementKind.LOCK: locks.lock,
     StatementKind.ADVISORY: locks.advisory,
     StatementKind.ROW_LOCKS: _select_locking,
@@ -142,7 +136,9 @@ _MANY = 1 << 30
 _GONE_TO_GROUPS = "a table of the statement is over groups by now"
 _REPLACES_BY_ITSELF = re.compile(r"(?is)\s*create\s+or\s+replace\s+table\b.*\b(?:shard|reference)\b")
 """What may do so. A statement of a known shape is not taken apart to find that out."""
-_NEVER_KNOWN = re.compile(r"(?i)\s*(?:begin|commit|end|rollback|set|create|drop|alter)\b")
+_NEVER_KNOWN = re.compile(r"(?i)\s*(?:set|create|drop|alter)\b")
+_MAY_BE_KNOWN = re.compile(r"(?i)\s*(?:select|insert|update|delete|with|from)\b")
+"""What is not classified before its shape has been looked up."""
 _CLOSES = re.compile(r"PARTITIONS CLOSE\b")
 _MAY_TAKE_AWAY = re.compile(r"(?i)\s*(?:drop|alter|create|--|/\*)")
 _MAY_NAME = frozenset(
@@ -432,13 +428,15 @@ def _run_alone(context: Context, statement: Statement, parameters: Parameters) -
 
 def _run_anew(context: Context, statement: Statement, parameters: Parameters) -> Result:
     sql = statement.written
+    if not _MAY_BE_KNOWN.match(sql) and statement.kind is StatementKind.TRANSACTION:
+        return _run_transaction(context, statement, parameters)
     is_hidden = bool(context.temporaries) and temporary.hides(context, sql)
     if not is_hidden:
         known = _run_known(context, statement, parameters)
         if known is not None:
             return known
     else:
-        _spill(context, statement)
+        _spill(context)
         if (spelled := temporary.spelled_out(context, statement)) is not None:
             statement, is_hidden = spelled, False
     if statement.kind is StatementKind.EMPTY:
@@ -447,10 +445,25 @@ def _run_anew(context: Context, statement: Statement, parameters: Parameters) ->
         return _run_unknown(context, statement, parameters, is_hidden=is_hidden)
 
 
+def _run_transaction(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """BEGIN, COMMIT and the like, which name no table, file or setting."""
+    with recording(context.execution):
+        result = transact(context, statement, parameters)
+    if context.has_named:
+        _note_names(context)
+    return result
+
+
+def _note_names(context: Context) -> None:
+    """Something may have been made or dropped outside of the catalog, or that may have been undone."""
+    context.gateway.names_epoch = object()
+    context.has_named = context.connections.transactions.explicit is not None
+
+
 def _run_known(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
     """Run a statement of a shape that needs no planning; None for any other."""
     if not context.gateway.placed.tables or _NEVER_KNOWN.match(sql := statement.written):
-        _spill(context, statement)
+        _spill(context)
         return None
     from .dml import small_writes  # Late: both need sqlglot.
     from .dml.point import execution as point
@@ -463,17 +476,17 @@ def _run_known(context: Context, statement: Statement, parameters: Parameters) -
         if result is not None:
             return result
     if (result := small_writes.run_small(context, sql, parameters)) is None:
-        _spill(context, statement)
+        _spill(context)
         result = queries.run_routed(context, sql, parameters)
     if result is not None:
         point.accept(context, sql)
     return result
 
 
-def _spill(context: Context, statement: Statement) -> None:
-    """Give DuckDB the write sets of the session's transaction, if the statement may need them."""
+def _spill(context: Context) -> None:
+    """Give DuckDB the write sets of the session's transaction, since the statement may need them."""
     transactions = context.connections.transactions
-    if transactions.explicit is not None and statement.kind is not StatementKind.TRANSACTION:
+    if transactions.explicit is not None:
         transactions.snapshots.catch_up()
         transactions.write_sets.spill()
 
@@ -483,8 +496,7 @@ def _run_unknown(
 ) -> Result:
     """Run a statement of a shape that is not known to need one shard only."""
     sql = statement.text
-    if statement.kind is not StatementKind.TRANSACTION:
-        context.connections.transactions.check_usable()
+    context.connections.transactions.check_usable()
     if _may_read_rows(context, statement):
         with suppress(Error):  # Who reads the shard will hear of it.
             context.gateway.transactions.show()
@@ -504,9 +516,8 @@ def _run_unknown(
         result = road(context, statement, parameters, is_hidden=is_hidden)
     if statement.is_temporary or (context.temporaries and statement.kind in _OF_NAMES):
         temporary.note_temporaries(context)
-    if statement.kind in _MAY_NAME or (context.has_named and statement.kind is StatementKind.TRANSACTION):
-        context.gateway.names_epoch = object()
-        context.has_named = context.connections.transactions.explicit is not None
+    if statement.kind in _MAY_NAME:
+        _note_names(context)
     return result
 
 
@@ -545,13 +556,7 @@ def _run_classified(
         hidden = temporary.run_hidden(context, reading, parameters) if is_hidden else None
         if hidden is not None:
             return hidden
-        with (
-            permission.owning(context, statement),
-            recording() as recorder,
-        ):
-            execution = context.execution
-            execution.costs, execution.periods = recorder.parts, recorder.periods
-            execution.steps = recorder.steps
+        with permission.owning(context, statement), recording(context.execution):
             return _HANDLERS[statement.kind](context, reading, parameters)
 
     copies = statement.kind is StatementKind.COPY_TO or (

@@ -82,7 +82,14 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
             )
 
 
-def _begin(context: Context, modes: Modes) -> Result:
+def try_begin(context: Context, statement: Statement) -> Result | None:
+    """Run a valid BEGIN, unless it would fail or wait for a backup."""
+    transactions, command = context.connections.transactions, parse_transaction(statement.text)
+    can_begin = transactions.current is None and transactions.shared.lull is None
+    return _begin(context, command.modes, waits=False) if can_begin and isinstance(command, Begin) else None
+
+
+def _begin(context: Context, modes: Modes, *, waits: bool = True) -> Result:
     transactions = context.connections.transactions
     if transactions.explicit is not None:
         raise ProgrammingError(
@@ -92,7 +99,7 @@ def _begin(context: Context, modes: Modes) -> Result:
         )
     isolation = modes.isolation or context.default_isolation
     read_only = transactions.default_read_only if modes.read_only is None else modes.read_only
-    transactions.begin(isolation, read_only=read_only)
+    transactions.begin(isolation, read_only=read_only, waits=waits)
     return Result((), "BEGIN")
 
 

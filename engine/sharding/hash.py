@@ -43,12 +43,13 @@ class HashStrategy:
 
     def shard_of(self, values: Sequence[Value]) -> int:
         """The shard of one complete key. Raises DataError for a value of another type."""
-        return self.shard_of_hash(
-            combine(
-                NULL_HASH if value is None else key_type.hash(key_type.canonical(value))
-                for key_type, value in zip(self.types, values, strict=True)
-            )
-        )
+        if len(values) == len(self.types) == 1 and values[0] is not None:  # As nearly always.
+            return self.shard_of_hash(self.types[0].hash(self.types[0].canonical(values[0])))
+        hashes = [
+            NULL_HASH if value is None else key_type.hash(key_type.canonical(value))
+            for key_type, value in zip(self.types, values, strict=True)
+        ]
+        return self.shard_of_hash(combine(hashes))
 
     def shard_sql(self, columns: Sequence[str]) -> str:
         """The shard number as an expression over these expressions, one for each key column in order."""

@@ -13,16 +13,16 @@ from typing import TypeVar
 _T = TypeVar("_T")
 
 _TEXTS = 128
-_SHORTEST, _LONGEST = 128, 8192
-"""Shorter texts are read quickly, and would push out the others with each new literal."""
+_SHORT, _LONGEST = 128, 8192
+"""Short texts are kept apart, since each new literal in one would push out another."""
 
 
 def by_text(read: Callable[[str], _T]) -> Callable[[str], _T]:
     """The same function, which remembers. It looks at nothing but its text, and nobody changes what it gives."""
-    remembered = lru_cache(maxsize=_TEXTS)(read)
+    short, long = lru_cache(maxsize=_TEXTS)(read), lru_cache(maxsize=_TEXTS)(read)
 
     @wraps(read)
     def reading(text: str) -> _T:
-        return remembered(text) if _SHORTEST <= len(text) <= _LONGEST else read(text)
+        return (short if len(text) < _SHORT else long if len(text) <= _LONGEST else read)(text)
 
     return reading

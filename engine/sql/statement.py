@@ -35,7 +35,7 @@ class Statement:
         other.text, other._classified = text, self._classified
         return other
 
-    @property
+    @cached_property
     def kind(self) -> StatementKind:
         """Which road it takes."""
         return self._classified.kind

@@ -13,6 +13,7 @@ from dataclasses import replace
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from .isolation import LEVELS, Isolation
+from .remembering import by_text
 from .words import Words
 
 
@@ -155,6 +156,7 @@ _USAGE = {
 }
 
 
+@by_text
 def parse_transaction(text: str) -> TransactionStatement:
     """The statement in `text`, whose kind is TRANSACTION. Raises ProgrammingError."""
     words = Words(text, "")

@@ -23,6 +23,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 from itertools import groupby, islice
 from typing import Any, NamedTuple, cast
 
@@ -152,18 +153,27 @@ def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Oper
 
 def encode(operations: Sequence[Operation]) -> bytes:
     """The operations as bytes. Raises NotSupportedError for a parameter that DuckDB does not take either."""
-    has_directive = any(one.sql in (STORE_PREPARED, RUN_PREPARED) for one in operations)
-    parts = [_HEAD.pack(VERSION_WITH_DIRECTIVES if has_directive else VERSION, len(operations))]
+    version = VERSION
+    parts: list[bytes] = []
     for operation in operations:
+        if operation.sql in (STORE_PREPARED, RUN_PREPARED):
+            version = VERSION_WITH_DIRECTIVES
         write_value(parts, operation.sql)
         write_value(parts, operation.parameters)
-        write_value(parts, operation.settings)
-        write_value(parts, operation.head)
+        parts.append(_settings_and_head(operation.settings, operation.head))
         rows = operation.rows
         if rows is None:
             parts.append(_NO_ROWS)
         else:
             parts += (_ROWS.pack(_NUMBERS[rows.format], len(rows.data)), rows.data)
+    return b"".join((_HEAD.pack(version, len(operations)), *parts))
+
+
+@lru_cache(256)
+def _settings_and_head(settings: Settings, head: int) -> bytes:
+    parts: list[bytes] = []
+    write_value(parts, settings)
+    write_value(parts, head)
     return b"".join(parts)
 
 

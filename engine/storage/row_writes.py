@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from functools import lru_cache
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Any
 
 from ..lazy import regex
@@ -70,13 +70,9 @@ class RowWrites:
             yield _by_key(table, self.key, ()), _bindable(key), 0
         for key, values in self._updated.items():
             yield _by_key(table, self.key, tuple(values)), _bindable([*values.values(), *key]), 0
-        for fields, rows in self._inserts():
+        for fields, rows in self._inserts() if self._inserted else ():
             head, row = _insert(table, fields)
-            yield (
-                head + ", ".join([row] * len(rows)),
-                _bindable(one for row in rows for one in row),
-                len(head),
-            )
+            yield head + ", ".join([row] * len(rows)), _bindable(chain.from_iterable(rows)), len(head)
 
     def batches(self, table: str) -> Iterator[tuple[str, list[Any]]]:
         """As few statements as possible that have the same effect, with their parameters."""

@@ -36,11 +36,7 @@ Parts = list[bytes]
 
 def write_value(parts: Parts, value: Any) -> None:
     """Append the bytes of a value to `parts`. Raises errors.Error for one that DuckDB does not take either."""
-    writer = _WRITERS.get(type(value))
-    if writer is not None:
-        writer(parts, value)
-    else:
-        _write_other(parts, value)
+    _WRITERS.get(type(value), _write_other)(parts, value)
 
 
 def _write_int(parts: Parts, value: int) -> None:
@@ -96,7 +92,7 @@ def _write_items(kind: bytes) -> Callable[[Parts, Any], None]:
     def write(parts: Parts, values: Any) -> None:
         parts.append(_LENGTH.pack(kind, len(values)))
         for value in values:
-            write_value(parts, value)
+            _WRITERS.get(type(value), _write_other)(parts, value)
 
     return write
 

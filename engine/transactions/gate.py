@@ -11,12 +11,12 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from enum import Enum
+from enum import IntEnum
 
 Show = Callable[[Collection[int] | None], None]
 
 
-class _Room(Enum):
+class _Room(IntEnum):
     COMMITS = 0
     SNAPSHOTS = 1
 

@@ -173,9 +173,10 @@ class Transactions:
         read_only: bool = False,
         implicit: bool = False,
         statement: str = "",
+        waits: bool = True,
     ) -> Transaction:
-        """A new transaction."""
-        if (lull := self.lull) is not None and not read_only:
+        """A new transaction. waits: False if the caller has just seen that there is no lull."""
+        if waits and (lull := self.lull) is not None and not read_only:
             lull.wait()
         transaction = Transaction(
             self._ids.next(), session, isolation, read_only, implicit, statement=statement

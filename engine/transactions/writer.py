@@ -40,6 +40,7 @@ class ShardWriter:
         self, store: ShardStore, connection: duck.Connection, transaction: str, *, rebuilds: bool
     ) -> None:
         self.store = store
+        self.number = store.number
         self.connection = connection
         self.transaction = transaction
         self.base: tuple[int, int] | None = None
@@ -61,11 +62,6 @@ class ShardWriter:
         self.changed = False
         """Whether there is anything to commit. `record` says so; whoever need not record says it himself."""
         self._keeps = False
-
-    @property
-    def number(self) -> int:
-        """The number of the shard."""
-        return self.store.number
 
     @property
     def recording(self) -> bool:

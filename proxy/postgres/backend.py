@@ -10,12 +10,11 @@ statements PostgreSQL has that the engine lacks (`statements`), PostgreSQL's cat
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Callable
-from contextlib import nullcontext
 from typing import Any
 
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
-from duckraft.engine.lazy import dataclass
 from duckraft.engine.pg_catalog.filling import refresh
 from duckraft.engine.pg_catalog.types import as_in_catalog
 from duckraft.engine.results.result import Result
@@ -28,9 +27,9 @@ from duckraft.engine.types import Column
 
 from ..connection import ConnectionLost
 from ..server import RUN_WHILE_PAUSED, Listening
-from . import messages, writer
+from . import cached_series, messages, writer
 from .link import Link
-from .lookups import answer_lookup, binds_lookup
+from .portal import Portal
 from .preparing import (
     DEFINITIONS,
     OUTSIDE,
@@ -43,7 +42,7 @@ from .preparing import (
 )
 from .repeated_inserts import ANSWERS, TAG, insert_ahead
 from .row_stream import RowStream
-from .shapes import Shape, shape_of, shape_of_text
+from .shapes import shape_of, shape_of_text
 from .state import ClientState
 from .statements.copying import CopyIn, CopyOut
 from .statements.cursors import Fetch
@@ -52,24 +51,9 @@ from .statements.tags import tag, tag_of_no_rows
 from .values import takes_arrow
 from .written import with_digits
 
+_BARE_WORDS = re.compile(r"[A-Za-z ,;]+")
+
 log = logging.getLogger("duckraft.postgres")
-
-
-@dataclass(slots=True)
-class Portal:
-    """A statement with its values.
-
-    result, rows: once it runs. over: it has run to its end. rest: the tag of what is left then, if it gives rows.
-    """
-
-    prepared: Prepared
-    values: list[Any] | None
-    formats: tuple[int, ...]
-    result: Result | None = None
-    shape: Shape | None = None
-    rows: RowStream | None = None
-    over: bool = False
-    rest: str = ""
 
 
 class Backend:
@@ -102,25 +86,9 @@ class Backend:
                 log.exception("unexpected error while handling %s", type(message).__name__)
             self._failed(message, as_error(error))
 
-    def lookup(self, series: list[messages.Message]) -> bytes | None:
-        """The answer to messages that only look up a cached row; None for any others.
-
-        Called in the event loop, while nothing else is handled.
-        """
-        if self._implicit or self._portals or self._state.in_transaction:
-            return None
-        return answer_lookup(series, self._state)
-
-    def may_look_up(self, data: bytes) -> bool:
-        """Whether bytes that begin with Bind may be a series for `lookup`. Called in a worker, between two series."""
-        return (
-            self.has_lookups and not self._state.in_transaction and binds_lookup(data, self._state.statements)
-        )
-
-    @property
-    def has_lookups(self) -> bool:
-        """Whether any prepared statement was found to look up rows."""
-        return self._preparer.has_lookups
+    def try_cached(self, data: bytes) -> bytes | None:
+        """As `cached_series.answer`."""
+        return cached_series.answer(data, self._state, self._portals)
 
     @property
     def status(self) -> bytes:
@@ -282,7 +250,7 @@ class Backend:
         portal.over, portal.result, portal.rows = True, None, None
         if result.columns:
             portal.rest = tag_of_no_rows(result)
-            self._preparer.notice_run(prepared)
+        self._preparer.notice_run(prepared, portal.formats)
         self._complete(tag(result, count))
         self._settle()
 
@@ -342,7 +310,9 @@ class Backend:
 
     def _start(self, prepared: Prepared, values: list[Any] | None) -> Result:
         self._begin_statement(prepared)
-        with self._state.defining(prepared.sql) if prepared.kind in DEFINITIONS else nullcontext():
+        if prepared.kind not in DEFINITIONS:
+            return self._run(prepared, values)
+        with self._state.defining(prepared.sql):
             return self._run(prepared, values)
 
     def _run(self, prepared: Prepared, values: list[Any] | None) -> Result:
@@ -390,7 +360,8 @@ class Backend:
         """BEGIN, COMMIT, SAVEPOINT and the like. What they do depends on when they run."""
         before = self._state.transaction
         own = find_transaction(self._state, sql, is_implicit=self._implicit)
-        result = self._state.session.execute(sql) if own is None else own.run()
+        written = sql if _BARE_WORDS.fullmatch(sql) else None  # These need no translation.
+        result = self._state.session.execute(sql, written=written) if own is None else own.run()
         if own is None:
             self._state.follow(sql)
         if self._implicit and begins_or_ends(sql):

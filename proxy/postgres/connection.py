@@ -12,7 +12,7 @@ import re
 from collections.abc import Generator, Iterable
 from contextlib import suppress
 from dataclasses import field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from duckraft.engine.admin import console
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 _LONGEST_KNOWN = 1024
 """Bytes of a series whose answer is kept."""
 _MOST_KNOWN = 64
-_BIND = ord("B")
 _HANDSHAKE = b"\x16"
 """What TLS begins with; no message that may come first is so long."""
 _OPTION = re.compile(r"(?:[^\s\\]|\\.)+", re.ASCII | re.DOTALL)
@@ -124,31 +123,16 @@ class PostgresConnection(Connection[messages.Message]):
             return False
         return True
 
-    def known_answer(self, data: bytes) -> bytes | None:
-        """What literals are selected for, again and again, to see whether the server lives."""
-        answer = self._known.get(data)
-        if answer is None or not self._conversation.is_between_messages or not self.server.may_run.is_set():
+    def answer_at_once(self, data: bytes) -> bytes | None:
+        """For a prepared statement with a cached plan, and for the literals that clients select as a health check."""
+        backend, conversation = self._backend, self._conversation
+        if backend is None or conversation.state is not State.READY or not conversation.is_between_messages:
             return None
-        self.listening.statements += 1
-        return answer
-
-    def belongs_to_loop(self, data: bytes) -> bool:
-        """Whether they begin like the series of a statement that looks up rows."""
-        backend = self._backend
-        return (
-            data[0] == _BIND
-            and backend is not None
-            and backend.may_look_up(data)
-            and self._conversation.state is State.READY
-            and self._conversation.is_between_messages
-        )
-
-    def look_up(self, messages: list[Any]) -> bytes | None:
-        """The answer to messages that only look up a cached row."""
-        backend = self._backend
-        if backend is None or not backend.has_lookups or self._conversation.state is not State.READY:
+        if not self.server.may_run.is_set():
             return None
-        answer = backend.lookup(messages) if self.server.may_run.is_set() else None
+        answer = self._known.get(data) if self._known else None
+        if answer is None and (answer := backend.try_cached(data)) is not None and self._known:
+            self._known.clear()  # They say that no transaction is open.
         self.listening.statements += answer is not None
         return answer
 

@@ -29,13 +29,14 @@ from duckraft.engine.pg_catalog.types import (
 )
 from duckraft.engine.running.describing import Described, parameter_count
 from duckraft.engine.sql.classify import StatementKind, classify
+from duckraft.engine.sql.declared_types import NUMERIC
 from duckraft.engine.sql.explain import parse_explain
 from duckraft.engine.sql.listed import LONG, with_first_row
 from duckraft.engine.sql.literals import selects_literals
 from duckraft.engine.types import Column
 
 from .long_inserts import find_long_insert
-from .shapes import Shape
+from .shapes import Shape, shape_of
 from .state import ClientState
 from .statements.copying import CopyIn, CopyOut
 from .statements.finding import find
@@ -45,7 +46,7 @@ from .written import KnownTexts, Written
 
 if TYPE_CHECKING:
     from duckraft.engine.dialects.translation import Translation
-    from duckraft.engine.running.dml.point.lookups import Lookup
+    from duckraft.engine.running.cached_plans import CachedPlan
     from duckraft.engine.sql.search_path import SearchPath
 
 _CHANGES = frozenset(
@@ -91,7 +92,7 @@ _LONG_NUMBER = re.compile(r"[0-9]\.[0-9]{14}")
 """Has the engine leave a list of literals to DuckDB's parser."""
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
 _SEEN_OFTEN = 2
-"""From so many runs on, finding out whether a statement is a lookup pays."""
+"""From so many runs on, preparing for `cached_series.py` pays."""
 
 
 @dataclass(slots=True)
@@ -103,7 +104,7 @@ class Prepared:
     own: one of PostgreSQL's that the engine lacks. is_literal: it gives the same row each time. is_catalog: it is about
     PostgreSQL's catalog. has_run: what it reads of that must be filled anew. shapes: of its rows, by the formats that
     were asked for and the style of intervals.
-    runs: how often it was run, while that matters. lookup: what it looks up, if it is known to do so.
+    runs: how often it was run. cached: the session's plan for it, as of its last run.
     written: what it writes into columns that take less than DuckDB would say. may_repeat: False once it is known that
     its runs cannot be put together (`repeated_inserts.py`).
     """
@@ -119,7 +120,7 @@ class Prepared:
     has_run: bool = False
     shapes: dict[tuple[tuple[int, ...], bool], Shape] = field(default_factory=dict)
     runs: int = 0
-    lookup: Lookup | None = None
+    cached: CachedPlan | None = None
     translation: Translation | None = None
     written: Written | None = None
     source: str = ""
@@ -141,8 +142,6 @@ class Preparer:
         self._state = state
         self._is_console = is_console
         self._texts = KnownTexts()
-        self.has_lookups = False
-        """Whether any statement was found to look up rows."""
 
     def prepare(self, sql: str, declared: Sequence[int], values: Sequence[Any] = ()) -> Prepared:
         """Look at one statement. values: as for `translated`.
@@ -277,21 +276,29 @@ class Preparer:
         columns = prepared.described.columns
         return as_in_catalog(columns) if prepared.is_catalog and columns else columns
 
-    def notice_run(self, prepared: Prepared) -> None:
-        """A query has run: one that is run again may be a lookup, which goes another way from then on."""
-        lookup = prepared.lookup
-        if (
-            lookup is not None
-            and lookup.catalog_version != self._state.session.context.gateway.catalog.version
-        ):
-            prepared.lookup, prepared.runs = None, 0
+    def notice_run(self, prepared: Prepared, formats: tuple[int, ...]) -> None:
+        """A statement has run. If the session has a cached plan for it, note what `cached_series.py` needs."""
+        session = self._state.session
+        plan = session.cached_plans.get(prepared.text)
         prepared.runs += 1
-        if prepared.runs == _SEEN_OFTEN and may_be_lookup(prepared):
+        if (
+            plan is None
+            or plan is prepared.cached
+            or prepared.runs < _SEEN_OFTEN
+            or not _has_one_text(prepared)
+        ):
+            return
+        prepared.cached = None
+        if plan.columns and not plan.is_query:
+            return  # Encoding a row may fail, and the write could not be left to `Backend.handle` then.
+        if plan.columns:
             if prepared.described is None:
                 self.describe(prepared)
-            lookup, told = self._state.session.lookup(prepared.text), self.known_columns(prepared) or ()
-            if lookup is not None and _types_of(lookup.plan.columns) == _types_of(told):
-                prepared.lookup, self.has_lookups = lookup, True
+            columns = self.known_columns(prepared) or ()
+            if _types_of(columns) != _types_of(plan.columns):
+                return
+            shape_of(self._state, prepared, columns, formats, keeps=True)
+        prepared.cached = plan
 
     def describe(self, prepared: Prepared) -> None:
         declared = [duckdb_type(oid) for oid in prepared.types]
@@ -313,9 +320,10 @@ def _without_defaults(sql: str) -> str:
     return _PRESERVING.sub("", sql)
 
 
-def may_be_lookup(prepared: Prepared) -> bool:
-    """Whether it is worth finding out if a statement looks up a row by its key."""
-    return prepared.kind is StatementKind.QUERY and bool(prepared.types) and not prepared.is_catalog
+def _has_one_text(prepared: Prepared) -> bool:
+    """Whether the engine gets `text` each time, whatever the values."""
+    is_own = prepared.own is not None or prepared.is_catalog
+    return not (is_own or goes_by_values(prepared.sql) or NUMERIC in prepared.text)
 
 
 def is_silent(prepared: Prepared) -> bool:

@@ -63,6 +63,9 @@ _EMPTY: dict[int, Message] = {
 _LONG_KINDS = frozenset(b"QPBdFp")
 _PORTAL_DESCRIPTION = Describe("P", "")
 _WHOLE_EXECUTION = Execute("", 0)
+_BIND, _BIND_HEAD_BYTES = ord("B"), 5
+_EXECUTE_AND_SYNC = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04"
+_TAILS = {_EXECUTE_AND_SYNC: False, b"D\0\0\0\x06P\0" + _EXECUTE_AND_SYNC: True}
 
 
 class Reader:
@@ -162,6 +165,19 @@ class Reader:
             messages.append(_startup(code, body))
             self._started = True
         return length
+
+
+def lone_execution(data: bytes) -> tuple[Bind, bool] | None:
+    """For exactly Bind, perhaps Describe, Execute and Sync of the unnamed portal: the Bind, and if it is described."""
+    if not _BIND_HEAD_BYTES < len(data) <= MAX_SHORT_BYTES:
+        return None
+    kind, length = _header(data, 0)
+    if kind != _BIND or data[5] or length <= 4 or (is_described := _TAILS.get(data[1 + length :])) is None:
+        return None
+    try:
+        return _bind(data[5 : 1 + length]), is_described
+    except (ValueError, struct.error, Error):
+        return None
 
 
 def sasl_initial_response(data: bytes) -> tuple[str, bytes]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from typing import Literal
 
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError, Violated
@@ -110,6 +111,7 @@ def row_description(fields: Sequence[Field]) -> bytes:
     return _message(b"T", b"".join(parts))
 
 
+@lru_cache(64)
 def command_complete(tag: str) -> bytes:
     """A statement is done; its tag is such as `SELECT 3`."""
     return _message(b"C", _text(tag))

@@ -1,7 +1,7 @@
 """Seeded point statements with the fast path on and off: results, errors and table contents must be equal.
 
-Scans, bulk changes, DDL, savepoints, rollbacks, evictions and crashes come between them. Every cache hit is compared
-with DuckDB.
+Scans, bulk changes, DDL, savepoints, rollbacks, evictions and crashes come between them. In every other round, each
+cache hit is compared with DuckDB; the remaining rounds also use the session's cached plans.
 
 python -m tests.differential.points --statements 100000
 """
@@ -13,6 +13,7 @@ import shutil
 import tempfile
 from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 from uuid import UUID
@@ -190,17 +191,18 @@ def _round(pick, fast, slow, first, count):
 
 def compare(seed, count):
     """Run so many point statements, and return how many took the fast path. Raises AssertionError at a difference."""
-    pick, run_point, taken = random.Random(seed), execution.run_point, []
+    pick, taken = random.Random(seed), []
 
-    def counted(*arguments):
-        result = run_point(*arguments)
+    def counted(run, *arguments):
+        result = run(*arguments)
         taken.append(result is not None)
         return result
 
     with (
         tempfile.TemporaryDirectory() as folder,
         Database.open(shards=2, threads=1) as reference,
-        patch.object(execution, "run_point", counted),
+        patch.object(execution, "run_point", partial(counted, execution.run_point)),
+        patch.object(execution, "try_point", partial(counted, execution.try_point)),
     ):
         slow, path = _session(reference, "off"), Path(folder, "0")
         for start in (*range(0, count, _ROUND), count):  # The last round only checks the recovery.
@@ -210,7 +212,7 @@ def compare(seed, count):
             ):
                 _round(
                     pick,
-                    _session(database, "verify"),
+                    _session(database, "on" if start // _ROUND % 2 else "verify"),
                     slow,
                     () if start else _SETUP,
                     min(_ROUND, count - start),

@@ -40,7 +40,7 @@ class Shouting(Connection[bytes]):
             raise DataError("bad line")
         return lines
 
-    def known_answer(self, data: bytes) -> bytes | None:
+    def answer_at_once(self, data: bytes) -> bytes | None:
         return b"x" * 1_000_000 if data == b"known\n" else None
 
     def handle(self, message: bytes) -> None:

@@ -12,7 +12,7 @@ Leaves to others: the way back (`Undo`), and that nobody uses what is not commit
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import field
 from typing import TYPE_CHECKING
 
@@ -181,12 +181,12 @@ class Defining:
                 for operation in written.operations[number][: savepoint.marks[number]]:
                     writer.record(operation)
 
-    @contextmanager
-    def committing(self, transaction: Transaction) -> Iterator[None]:
+    def committing(self, transaction: Transaction) -> AbstractContextManager[None]:
         """While the transaction commits, or is prepared: what it has defined stays if it does. Raises errors.Error."""
-        if not self._levels:
-            yield
-            return
+        return self._committing(transaction) if self._levels else nullcontext()
+
+    @contextmanager
+    def _committing(self, transaction: Transaction) -> Iterator[None]:
         self._transactions.snapshots.let_go()
         with (
             self._transactions.atomic([REFERENCE_SHARD]) as writers,

@@ -56,13 +56,15 @@ class TransactionLimits:
         self._whole: _Timer | None = None
         self._idle: _Timer | None = None
 
-    def enter(self, running: Running) -> None:
-        """The session begins to run a statement."""
-        self._calls.acquire()
+    def enter(self, running: Running | None) -> bool:
+        """The session begins to run a statement. running: None for one that must not wait; then False if it would."""
+        if not self._calls.acquire(running is not None):
+            return False
         self._running = running
         if self._idle is not None:
             watchdog.forget(self._idle)
             self._idle = None
+        return True
 
     def leave(self) -> None:
         """It has run it; rows may still be to come."""
@@ -132,21 +134,16 @@ class TransactionLimits:
             return
         try:
             transaction, running = self._transactions.explicit, self._running
-            if (
-                timer is not self._idle
-                or transaction is None
-                or running is None
-                or self.idle_timeout_s is None
-            ):
+            if timer is not self._idle or transaction is None or self.idle_timeout_s is None:
                 return
-            ends_at = running.left_at + self.idle_timeout_s
-            if running.busy or ends_at > time.monotonic():
-                # It reads rows.
-                watchdog.watch(timer, max(ends_at, time.monotonic() + _AGAIN_S))
-                return
-            error = _idle()
-            transaction.failure = error
-            running.stop(error)
+            if running is not None:  # Otherwise the last statement was over when the timer began.
+                ends_at = running.left_at + self.idle_timeout_s
+                if running.busy or ends_at > time.monotonic():  # It reads rows.
+                    watchdog.watch(timer, max(ends_at, time.monotonic() + _AGAIN_S))
+                    return
+            error = transaction.failure = _idle()
+            if running is not None:
+                running.stop(error)
             self._fail()
         finally:
             self._calls.release()

@@ -29,7 +29,7 @@ from ...sql.isolation import Isolation
 from ...storage import duck, interruption
 from ...storage.settings import Settings
 from ...transactions.expression_indexes import check_new_rows
-from ...transactions.locks import Resource
+from ...transactions.locks import Mode, Resource
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import CATALOG, Transactions, rows_of
 from ...transactions.writer import ShardWriter
@@ -100,11 +100,11 @@ class SessionTransactions:
 
     # Beginning and ending
 
-    def begin(self, isolation: Isolation, *, read_only: bool) -> Transaction:
-        """BEGIN: the transaction that is open from now on."""
+    def begin(self, isolation: Isolation, *, read_only: bool, waits: bool = True) -> Transaction:
+        """BEGIN: the transaction that is open from now on. waits: as in `Transactions.begin`."""
         invariant(self.current is None, "a transaction begins when none is open")
         self.beside.has_lasting = False
-        self.current = begun = self.shared.begin(self.session, isolation, read_only=read_only)
+        self.current = begun = self.shared.begin(self.session, isolation, read_only=read_only, waits=waits)
         return begun
 
     def commit(self) -> bool:
@@ -243,7 +243,9 @@ class SessionTransactions:
         if targets:
             self.snapshots.let_go()
         # In one order, whichever is changed: tables that a foreign key links would wait for each other.
-        for target in sorted(targets, key=lambda one: one.table.key):
+        if len(targets) > 1:
+            targets.sort(key=lambda one: one.table.key)
+        for target in targets:
             for number, key in target.places:
                 if not self.shared.lock(
                     transaction,
@@ -256,10 +258,11 @@ class SessionTransactions:
                 ):
                     return False
         self.check_layout()  # The catalog's lock keeps no switch away that another primary has made.
-        # A change of certain keys reads no other rows; where there is no shard key, it only adds some and reads none.
-        is_certain = bool(targets) and all(target.keys is not None for target in targets)
-        touched = {number for target in targets if target.table.strategy.key for number in target.shards}
-        self.snapshots.start_statement(touched if is_certain else None)
+        if transaction.writers:
+            # A change of certain keys reads no other rows; without a shard key, it only adds some and reads none.
+            is_certain = bool(targets) and all(target.keys is not None for target in targets)
+            touched = {number for target in targets if target.table.strategy.key for number in target.shards}
+            self.snapshots.start_statement(touched if is_certain else None)
         return True
 
     def lock_read(self, read: Iterable[tuple[Table, int]]) -> None:
@@ -286,6 +289,23 @@ class SessionTransactions:
             self.check_layout()
             self.check_version()
         transaction.has_looked = True
+
+    def try_lock_catalog(self, is_current: Callable[[], bool]) -> bool:
+        """As `lock_catalog` in the transaction of BEGIN, without waiting; whether it is locked. Raises errors.Error.
+
+        is_current: whether the catalog is still one that has no uncommitted DDL, and that the statement was planned by.
+        """
+        transaction, locks = self.open(), self.shared.locks
+        if transaction.keeps_definitions:
+            return True
+        if not locks.acquire(transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE, wait="skip"):
+            return False
+        if not is_current():
+            locks.release(transaction.id, CATALOG, Mode.INTENTION_EXCLUSIVE)
+            return False
+        transaction.keeps_definitions = transaction.has_looked = True
+        self.on_read_lock(transaction, CATALOG, None)
+        return True
 
     # Savepoints
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
 from duckraft.engine.results.result import Result
+from duckraft.engine.sql.remembering import by_text
 from duckraft.engine.sql.words import Words
 from duckraft.engine.types import Parameters, quote_identifier
 
@@ -15,6 +16,9 @@ from .statement import Statement, refuse_parameters
 
 if TYPE_CHECKING:
     from ..state import ClientState
+
+
+_NOTHING_OPEN = Notice("there is no transaction in progress", sqlstate="25P01", severity="WARNING")
 
 
 class Warned(Statement):
@@ -39,20 +43,17 @@ def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Stat
     is_implicit: the open transaction was not begun by the client. BEGIN makes it the client's. Raises ProgrammingError
     for savepoints in it, and OperationalError 25P02.
     """
-    words = Words(sql, "")
-    verb = words.name().upper()
-    words.take_one("TRANSACTION", "WORK")
-    if is_implicit and (verb in ("SAVEPOINT", "RELEASE") or words.take("TO")):
+    verb, goes_back, is_bare = _first_words(sql)
+    if is_implicit and (verb in ("SAVEPOINT", "RELEASE") or goes_back):
         word = "ROLLBACK TO" if verb == "ROLLBACK" else verb
         raise ProgrammingError(f"{word} can only be used in transaction blocks", sqlstate="25P01")
-    if not words.at_end and (verb != "PREPARE" or state.in_transaction):
+    if not is_bare and (verb != "PREPARE" or state.in_transaction):
         return None
     begins = verb in ("BEGIN", "START")
     if is_implicit and begins:
         return Change("BEGIN", state.check_usable)
-    nothing_open = Notice("there is no transaction in progress", sqlstate="25P01", severity="WARNING")
     if is_implicit:
-        state.tell(nothing_open)
+        state.tell(_NOTHING_OPEN)
         return None
     if state.in_transaction == begins:
         if begins:
@@ -61,15 +62,23 @@ def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Stat
                 "there is already a transaction in progress", sqlstate="25001", severity="WARNING"
             )
             return Warned(state, "BEGIN", already)
-        return Warned(state, "COMMIT" if verb in ("COMMIT", "END") else "ROLLBACK", nothing_open)
+        return Warned(state, "COMMIT" if verb in ("COMMIT", "END") else "ROLLBACK", _NOTHING_OPEN)
     return None
+
+
+@by_text
+def _first_words(sql: str) -> tuple[str, bool, bool]:
+    """The verb, whether TO follows it, and whether nothing does."""
+    words = Words(sql, "")
+    verb = words.name().upper()
+    words.take_one("TRANSACTION", "WORK")
+    is_bare = words.at_end
+    return verb, words.take("TO"), is_bare
 
 
 def begins_or_ends(sql: str) -> bool:
     """Whether a statement about transactions begins one or ends one: behind it, what is open is the client's."""
-    return Words(sql, "").name().upper() in (
-        *("BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "PREPARE"),
-    )
+    return _first_words(sql)[0] in ("BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "PREPARE")
 
 
 def find_discard(state: ClientState, sql: str) -> Statement:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+from string import digits
 
 from duckraft.engine.results.result import Result
 
@@ -23,4 +23,5 @@ def tag(result: Result, sent: int) -> str:
 
 def tag_of_no_rows(result: Result) -> str:
     """The tag of a statement with rows that is asked for more when all were sent."""
-    return re.sub(r"\d+$", "0", tag(result, 0))
+    told = tag(result, 0)
+    return f"{told.rstrip(digits)}0" if told[-1:].isdigit() else told

@@ -43,6 +43,7 @@ _TRUE, _FALSE = ("true", "yes", "on", "1"), ("false", "no", "off", "0")
 _FLAGS = re.ASCII | re.IGNORECASE
 """Digits are 0 to 9, not what Unicode has besides."""
 _INTEGER = re.compile(r"[+-]?\d{1,40}", re.ASCII)
+_PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
 _FLOAT = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|[+-]?inf(?:inity)?|nan", _FLAGS)
 _NUMERIC = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d{1,5})?|nan|[+-]?inf(?:inity)?", _FLAGS)
 _BITS = re.compile(r"[01]*")
@@ -55,6 +56,10 @@ def decode(value: bytes, oid: int, code: int) -> Any:
 
     Raises errors.Error.
     """
+    if not code and oid in _RANGES and _PLAIN_INTEGER(value):  # Most parameters are.
+        low, high = _RANGES[oid]
+        if low <= (number := int(value)) <= high:
+            return number
     known = by_oid(oid)
     if known is None and code:
         raise NotSupportedError(

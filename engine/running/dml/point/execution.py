@@ -1,7 +1,7 @@
 """Runs point statements on the transaction's write sets, the memtables and the row caches.
 
 Promises: a statement has the effect and the result that it would have in DuckDB. If it is left to DuckDB, it has
-changed nothing, and holds no lock that DuckDB's path would not take.
+changed nothing, and holds no lock that DuckDB's path would not take. `try_point` neither waits nor calls DuckDB.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from ....catalog.model import Catalog
-from ....errors import ProgrammingError
-from ....gateway.connections.locked_rows import PinnedKey, lock_order
+from ....errors import Error, ProgrammingError
+from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order
 from ....gateway.own_settings import FAST_PATH
 from ....monitoring.recorder import recording
 from ....planner.tier import Tier
@@ -24,6 +24,7 @@ from ....sql.statement import Statement
 from ....storage.returning import Texts
 from ....storage.row_writes import Key
 from ....storage.settings import without_time
+from ....transactions.memtable import FLUSH_BYTES
 from ....transactions.row_cache import INEXACT
 from ....transactions.transaction import State, Transaction
 from ....transactions.write_set import UNKNOWN, WriteSet
@@ -79,10 +80,37 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
             return execution.select(bindings[0])
         if listed is None:
             return execution.write(bindings, sql, parameters)
-        with recording() as recorder:  # For the trace of its commit.
-            context.execution.periods = recorder.periods
+        with recording(context.execution):  # For the trace of its commit.
             return execution.write(bindings, sql, parameters)
     except UnsupportedError:
+        return None
+
+
+def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None:
+    """The plan of a text for `try_point`, and the values of its literals, if it has one. Raises errors.Error."""
+    found = lately(sql)
+    plan = found and context.gateway.shared(PointPlans).find(*found)
+    if (
+        not found
+        or not plan
+        or plan.checks_keys
+        or len(plan.rows) > MOST_KEYS
+        or any(found[1][at] != text for at, text in plan.fixed.items())
+    ):
+        return None
+    return plan, [*map(literal_value, found[1])]
+
+
+def try_point(
+    context: Context, catalog: Catalog, plan: PointPlan, sql: str, arguments: list[Any]
+) -> Result | None:
+    """Run a statement if that needs no wait and no commit; else None. A query gives values, never Arrow."""
+    execution = _Execution(context, catalog, plan, waits=False)
+    try:
+        if _obstacle(context, plan, sql):
+            return None
+        return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments)
+    except (UnsupportedError, Error):  # Whoever may wait meets the error again, and handles it.
         return None
 
 
@@ -126,7 +154,8 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
     if plan.output and (context.kept or _needs_arrow(context, plan, sql)):
         return "the session wants the result in a form that only DuckDB gives"
     transactions = context.connections.transactions
-    if plan.verb != "SELECT" and transactions.shared.watches.covers(plan.table.table.key):
+    watches = transactions.shared.watches
+    if watches.all and plan.verb != "SELECT" and watches.covers(plan.table.table.key):
         return "resharding is copying the table, and could not catch up"
     if (transaction := transactions.current) is None:
         return ""
@@ -159,11 +188,15 @@ class _Unread(list[Row]):
 
 
 class _Execution:
-    """One statement. Its methods raise UnsupportedError to leave it to DuckDB, and errors.Error."""
+    """One statement. Its methods raise UnsupportedError to leave it to DuckDB, and errors.Error.
 
-    __slots__ = ("_catalog", "_context", "_is_list", "_misses", "_plan", "_transactions")
+    waits: False if they raise UnsupportedError in place of any wait, for a lock or for DuckDB.
+    """
 
-    def __init__(self, context: Context, catalog: Catalog, plan: PointPlan) -> None:
+    __slots__ = ("_catalog", "_context", "_is_list", "_misses", "_plan", "_transactions", "_waits")
+
+    def __init__(self, context: Context, catalog: Catalog, plan: PointPlan, *, waits: bool = True) -> None:
+        self._waits = waits
         self._context = context
         self._transactions = context.connections.transactions
         self._catalog = catalog
@@ -181,6 +214,7 @@ class _Execution:
                 raise UnsupportedError
             self._transactions.lock_catalog(reads=True)
         if not (gate := self._transactions.shared.gate).quiet:
+            self._before_waiting()
             with gate.snapshot(()):  # The session may have seen that commit on another shard.
                 pass
         try:
@@ -189,10 +223,12 @@ class _Execution:
             raise UnsupportedError from None
         if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that keeps DDL away.
             raise UnsupportedError
-        rows = [tuple([row[at] for at in plan.output])] if self._matches(arguments, row) and row else []
+        is_match = not plan.filters or self._matches(arguments, row)
+        rows = [tuple([row[at] for at in plan.output])] if is_match and row else []
         execution = self._context.execution
-        execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (number,), True
-        if not plan.has_plain_output:
+        execution.tier, execution.shards = Tier.ROUTE, (number,)
+        execution.was_known = execution.is_point = True
+        if self._waits and not plan.has_plain_output:
             return Result(plan.columns, "SELECT", source=_Unread(rows))
         return Result(plan.columns, "SELECT", rows=rows, kept_rows=len(rows))
 
@@ -207,13 +243,38 @@ class _Execution:
             except UnsupportedError:
                 transaction.is_counted &= not is_own
                 raise
-            for number, key, row, changed in writes:
-                if number not in transaction.write_sets:
-                    transaction.write_sets[number] = WriteSet()
-                transaction.write_sets[number].put(plan.table.layout, key, row, changed)
+            self._put(transaction, writes)
             if writes and not transaction.implicit:
                 transactions.write_sets.spill_if_large(writes[-1][0])
-        self._context.execution.was_known = True
+        return self._result(rows)
+
+    def try_write(self, arguments: list[Any]) -> Result:
+        """As `write`, in the open transaction."""
+        transaction = self._transactions.explicit
+        if transaction is None or transaction.writers or transaction.read_only:
+            raise UnsupportedError
+        for earlier in transaction.write_sets.values():
+            if earlier.size_bytes >= FLUSH_BYTES // 2:  # It is about to be spilled.
+                raise UnsupportedError
+        if not self._transactions.try_lock_catalog(lambda: self._context.gateway.catalog is self._catalog):
+            raise UnsupportedError
+        writes, rows = self._writes(transaction, [arguments], "", None)
+        self._put(transaction, writes)
+        return self._result(rows)
+
+    def _before_waiting(self) -> None:
+        if not self._waits:
+            raise UnsupportedError
+
+    def _put(self, transaction: Transaction, writes: list[_Write]) -> None:
+        for number, key, row, changed in writes:
+            if number not in transaction.write_sets:
+                transaction.write_sets[number] = WriteSet()
+            transaction.write_sets[number].put(self._plan.table.layout, key, row, changed)
+
+    def _result(self, rows: list[Row]) -> Result:
+        plan = self._plan
+        self._context.execution.was_known = self._context.execution.is_point = True
         tag = f"{'INSERT 0' if plan.verb == 'INSERT' else plan.verb} {len(rows)}"
         returned = [tuple([row[at] for at in plan.output]) for row in rows] if plan.output else ()
         return Result(plan.columns, tag, rows=returned, rowcount=len(rows))
@@ -236,7 +297,8 @@ class _Execution:
             raise UnsupportedError
         for row in given if plan.verb == "INSERT" else ():
             plan.table.check(row)
-        writes, rows = list[_Write](), list[Row]()
+        writes: list[_Write] = []
+        rows: list[Row] = []
         for (number, _), row in zip(self._lock(given, sql, parameters), given, strict=True):
             key = row[:width]
             old = self._lookup(transaction, number, key) if key else None
@@ -250,8 +312,10 @@ class _Execution:
     ) -> tuple[Row | None, Iterable[int] | None] | None:
         """The new row and the positions that were set, as `WriteSet.put` takes them; None if nothing changes."""
         plan = self._plan
+        if old is None and plan.verb == "INSERT" and not plan.resolves_conflicts:
+            return given, None
         seen = (old or self._nulls()) + given
-        is_match = self._matches(arguments, seen)
+        is_match = not plan.filters or self._matches(arguments, seen)
         values = {at: value(arguments, seen) for at, value in plan.assigned.items()}
         if old is None:
             return (given, None) if plan.verb == "INSERT" else None
@@ -259,7 +323,7 @@ class _Execution:
             raise UnsupportedError
         if not is_match or not values:
             return (None, None) if is_match and plan.verb == "DELETE" else None
-        new = tuple([values.get(at, value) for at, value in enumerate(old)])
+        new = tuple(map(values.get, range(len(old)), old))
         plan.table.check(new)
         return new, values
 
@@ -275,15 +339,16 @@ class _Execution:
         """Lock rows or primary keys; the place of each."""
         context, table = self._context, self._plan.table
         if table.shard_key:
-            places = [table.place(row) for row in rows]
+            places = [*map(table.place, rows)]
         elif len(rows) <= MOST_ROWS:
             places = [context.gateway.shared(Turns).next(table.table, len(rows))] * len(rows)
         else:
             raise UnsupportedError
         keys = tuple(sorted(set(places), key=lock_order) if self._is_list else places)
         shards = context.execution.shards = tuple(dict(keys))
-        target = WriteTarget(table.table, shards, keys if len(keys) <= MOST_KEYS else None)
+        locked = keys if len(keys) <= MOST_KEYS else None
         if self._plan.checks_keys:
+            target = WriteTarget(table.table, shards, locked)
             shape, literals = context.gateway.shared(WriteShapes).shape_of(sql) or (None, ())
             if (
                 shape is None
@@ -291,12 +356,24 @@ class _Execution:
                 or not shape.keys.admit(context, target, parameters, literals)
             ):
                 raise UnsupportedError
+        elif self._waits:
+            self._transactions.lock([LockedRows(table.table, shards, locked)])
         else:
-            self._transactions.lock([target])
+            self._try_lock(keys)
         for number in shards:
             if (memtable := self._transactions.shared.stores[number].memtable).is_full:
+                self._before_waiting()
                 memtable.flush()
         return places
+
+    def _try_lock(self, keys: Sequence[PinnedKey]) -> None:
+        """For a transaction that has neither a writer nor a snapshot to renew."""
+        shared, transaction = self._transactions.shared, self._transactions.open()
+        for number, key in keys:
+            if not shared.lock(transaction, self._plan.table.table, number, key, wait="skip"):
+                raise UnsupportedError
+        if self._context.gateway.catalog is not self._catalog:
+            raise UnsupportedError
 
     def _lookup(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
         """The row of a primary key as the transaction sees it."""
@@ -310,6 +387,7 @@ class _Execution:
         cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache
         row = (cache if writer else memtable).get(layout, key)
         if row is UNKNOWN:
+            self._before_waiting()
             self._misses += 1
             if self._misses > _MISSES_PER_SHARD * len(self._context.execution.shards or (number,)):
                 raise UnsupportedError
@@ -318,6 +396,7 @@ class _Execution:
             memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
             row = cache.load(layout, key, expects_neighbors=self._is_list)
         elif self._context.own_settings.get(FAST_PATH) == "verify":
+            self._before_waiting()
             cache.verify(layout, key)
         if row is INEXACT:
             raise UnsupportedError

@@ -43,10 +43,11 @@ _DECIMAL_ARITHMETIC = {exp.Add: EXACT.add, exp.Sub: EXACT.subtract}
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """type: None for a literal or a parameter, which takes the type of its context."""
+    """type: None for a literal or a parameter, which takes the type of its context. slot: of such an argument."""
 
     evaluate: Evaluate
     type: str | None = None
+    slot: int | None = None
 
 
 NULL = Term(lambda _arguments, _row: None)
@@ -122,13 +123,12 @@ class Compiler:
         if node.name not in self._slots:
             raise self._unsupported(node)
         self.used.add(at := self._slots[node.name])
-        return Term(lambda arguments, _: arguments[at])
+        return _argument(at)
 
     def _parameter(self, node: exp.Expr) -> Term:
         if not node.name.isdigit():
             raise UnsupportedError("it has named parameters")
-        at = int(node.name) - 1
-        return Term(lambda arguments, _: arguments[at])
+        return _argument(int(node.name) - 1)
 
     def _now(self, node: exp.Expr) -> Term:
         if str(node.this or "now").lower() != "now" or node.expressions:
@@ -248,11 +248,17 @@ def _common_type(terms: Sequence[Term]) -> str:
     return kinds.pop()
 
 
+def _argument(at: int) -> Term:
+    return Term(lambda arguments, _: arguments[at], None, at)
+
+
 def _constant(value: Any, kind: str | None = None) -> Term:
     return Term(lambda _arguments, _row: value, kind)
 
 
 def _unary(function: Callable[[Any], Any], term: Term, kind: str | None) -> Term:
+    if (at := term.slot) is not None:
+        return Term(lambda arguments, _: None if arguments[at] is None else function(arguments[at]), kind)
     operand = term.evaluate
     return Term(
         lambda arguments, row: None if (one := operand(arguments, row)) is None else function(one), kind

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 from sqlglot import exp
 
@@ -50,14 +51,22 @@ class PointTable:
 
     def check(self, row: Row) -> None:
         """Raise UnsupportedError unless the table takes a row."""
-        if None in [row[at] for at in self.required] or any(check((), row) is False for check in self.checks):
+        if None in map(row.__getitem__, self.required) or (
+            self.checks and any(check((), row) is False for check in self.checks)
+        ):
             raise UnsupportedError("a row violates a constraint")
 
     def place(self, row: Row) -> PinnedKey:
         """The shard of a row or primary key, and what it is locked by. Raises UnsupportedError."""
-        values, locked = [], []
+        values: list[Any] = []
+        locked: list[Any] = []
         for at, kind in self.shard_key:
-            value = None if row[at] is None else kind.coerce(row[at])
+            value = row[at]
+            if type(value) is int:  # It has been cast to its column, so this is its canonical form.
+                values.append(value)
+                locked.append(value)
+                continue
+            value = None if value is None else kind.coerce(value)
             if value is CANNOT_TELL:
                 raise UnsupportedError("only DuckDB can find the shard of a key")
             values.append(value)

@@ -29,16 +29,18 @@ def test_a_strong_read_of_another_node_than_the_primary_has_to_ask(node: Node) -
 
 
 @pytest.mark.slow
-def test_lookups_without_a_worker_keep_to_it(node: Node, replica: Session) -> None:
+def test_cached_plans_keep_to_it(node: Node, replica: Session) -> None:
     by_key = "SELECT n FROM t WHERE id = $1"
     for _ in range(3):
         assert rows(replica, by_key, [1]) == [("a",)]
-    lookup = replica.lookup(by_key)
-    assert lookup is not None
-    assert not replica.look_up(lookup, by_key, [1])
+
+    def tried():
+        return replica.try_cached(replica.cached_plans.get(by_key), [1])
+
+    assert tried() is None
     replica.execute("SET consistency = bounded")
-    assert replica.look_up(lookup, by_key, [1])
+    assert rows(replica, by_key, [1]) == tried().fetchall()
     replica.execute("UPDATE t SET n = 'x'")
-    assert not replica.look_up(lookup, by_key, [1])
+    assert tried() is None
     node.database.gateway.cluster = None
-    assert rows(replica, by_key, [1]) == replica.look_up(lookup, by_key, [1])
+    assert rows(replica, by_key, [1]) == tried().fetchall()

@@ -155,6 +155,33 @@ def test_the_filters_of_a_local_target_limit_the_rows_and_columns_that_are_fetch
     assert fetched is None or sizes == fetched
 
 
+def test_an_equality_of_a_text_and_a_number_reduces_nothing() -> None:
+    with opened("east", "west") as both:
+        both.create("t", "(id BIGINT PRIMARY KEY, s VARCHAR)", "ON GROUPS (east, west)")
+        both.create("here", "(a BIGINT PRIMARY KEY, w INTEGER)", "SHARD BY HASH (a)")
+        both.change("INSERT INTO t SELECT range, range + 1 FROM range(9)")
+        both.change("INSERT INTO here SELECT range, 0 FROM range(4)")
+        both.change("UPDATE here SET w = (SELECT id FROM t WHERE t.s = here.a)")
+        both.check("FROM here")
+
+
+def test_a_local_table_that_is_not_locked_does_not_limit_what_is_fetched(
+    session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    other, store = session.database.session(), fetching._Rewrite._stored
+
+    def with_commit(rewrite: Any, query: str) -> str:
+        name = store(rewrite, query)
+        other.execute("UPDATE link SET j = 5")
+        return name
+
+    session.execute("CREATE TABLE here AS SELECT 1 AS a")
+    session.execute("CREATE TABLE link AS SELECT 1 AS k, 2 AS j")
+    monkeypatch.setattr(fetching._Rewrite, "_stored", with_commit)
+    sql = "DELETE FROM here USING link WHERE link.k = here.a AND NOT EXISTS (FROM t WHERE t.id = link.j)"
+    assert session.execute(sql).rowcount == 0
+
+
 def test_a_write_to_a_local_table_reads_the_real_rowid(session: Session) -> None:
     session.execute("CREATE TABLE here AS SELECT range * 9 AS a, 0::BIGINT AS r FROM range(9)")
     session.execute("UPDATE here SET r = t.rowid FROM t WHERE id = a")

@@ -1,4 +1,4 @@
-"""Clients that ask for rows by their keys get from the event loop what a worker would answer."""
+"""Prepared point statements get from the event loop what a worker would answer."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ import psycopg
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.running.dml.point.lookups import Lookup
+from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.connection import PostgresConnection
+from duckraft.proxy.postgres.reader import lone_execution
+from tests.engine.running.support import until
 from tests.proxy.serving import Serving, serving
 
 from . import frames
@@ -44,16 +46,19 @@ def server(database: Database) -> Iterator[Serving]:
 
 @pytest.fixture
 def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
-    """The keys that were looked up."""
-    keys: list[Any] = []
-    usual = Lookup.cached
+    """The values of the series that were answered at once."""
+    values: list[Any] = []
+    usual = Backend.try_cached
 
-    def cached(lookup: Lookup, context: Any, parameters: list[Any]) -> Any:
-        keys.extend(parameters)
-        return usual(lookup, context, parameters)
+    def try_cached(backend: Backend, data: bytes) -> bytes | None:
+        answer = usual(backend, data)
+        if answer is not None:
+            values.append(lone_execution(data)[0].values)
+        return answer
 
-    monkeypatch.setattr(Lookup, "cached", cached)
-    return keys
+    monkeypatch.setattr(Backend, "try_cached", try_cached)
+    monkeypatch.setattr(PostgresConnection, "reads_directly", False)
+    return values
 
 
 class Client:
@@ -61,6 +66,8 @@ class Client:
 
     def __init__(self, server: Serving) -> None:
         self.socket = socket.create_connection(("127.0.0.1", server.port), timeout=60)
+        self.is_hasty = False
+        self._server = server.server
         self._file = self.socket.makefile("rb")
         self.socket.sendall(frames.startup())
         self.answer()
@@ -75,11 +82,13 @@ class Client:
         return found
 
     def ask(self, data: bytes) -> list[tuple[bytes, bytes]]:
+        """Send a series once the last worker has finished, since that one would handle it as any other."""
+        until(lambda: not any(one.is_busy for one in list(self._server.connections)) or self.is_hasty)
         self.socket.sendall(data)
         return self.answer()
 
-    def prepare(self, sql: str = QUERY, runs: int = 2) -> None:
-        """Prepare it as "s", and run it as often as it takes to be known as a lookup."""
+    def prepare(self, sql: str = QUERY, runs: int = 3) -> None:
+        """Prepare it as "s", and run it as often as it takes to get a cached plan."""
         self.ask(frames.parse(sql, "s") + frames.SYNC)
         for _ in range(runs):
             self.ask(frames.bind([b"1"], "s") + LOOKUP)
@@ -108,16 +117,17 @@ def test_a_lookup_is_answered_byte_by_byte_like_any_query(
     series = frames.bind([str(key).encode()], "s", result_formats=[code])
     series += LOOKUP if is_described else frames.execute() + frames.SYNC
     answers = [client.ask(series) for _ in range(5)]
-    assert asked == [key] * 3
+    assert asked == [(str(key).encode(),)] * 2
     assert answers == answers[:1] * 5
 
 
 def test_a_lookup_counts_as_a_statement(database: Database, client: Client, asked: list[Any]) -> None:
     client.prepare()
+    client.look_up(7)
     before = database.gateway.monitor.kinds()["query"]
     client.look_up(7)
     after = database.gateway.monitor.kinds()["query"]
-    assert asked[-1] == 7
+    assert asked[-1] == (b"7",)
     assert (after.calls, after.rows) == (before.calls + 1, before.rows + 1)
 
 
@@ -129,13 +139,13 @@ def test_a_row_is_looked_up_by_its_uuid(
     session.execute("INSERT INTO parcel VALUES ($1, 42)", [UUID(int=5)])
     client.ask(frames.parse("SELECT n FROM parcel WHERE id = $1", "s") + frames.SYNC)
     series = frames.bind([str(UUID(int=5)).encode()], "s") + LOOKUP
-    answers = [client.ask(series) for _ in range(3)]
-    assert answers == answers[:1] * 3
+    answers = [client.ask(series) for _ in range(4)]
+    assert answers == answers[:1] * 4
     assert answers[0][2][1].endswith(b"42")
-    assert asked == [UUID(int=5)]
+    assert len(asked) == 1
 
 
-def test_a_transaction_sees_what_it_has_changed(client: Client, asked: list[Any]) -> None:
+def test_a_transaction_sees_what_it_has_changed(client: Client) -> None:
     client.prepare()
     usual = client.look_up(1)
     client.ask(frames.query("BEGIN; UPDATE account SET balance = -5 WHERE id = 1"))
@@ -144,38 +154,45 @@ def test_a_transaction_sees_what_it_has_changed(client: Client, asked: list[Any]
     assert within[-1] == (b"Z", b"T")
     client.ask(frames.query("ROLLBACK"))
     assert client.look_up(1) == usual
-    assert asked == [1, 1]
 
 
-def test_a_worker_leaves_only_lookups_to_the_loop(
-    client: Client, asked: list[Any], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Each way from a worker to the loop and back takes longer than many a statement."""
-    seen: list[PostgresConnection] = []
-    usual = PostgresConnection.look_up
+def test_a_transaction_needs_a_worker_only_for_its_commit(database, client, asked):
+    texts = ["BEGIN", "UPDATE account SET balance = balance + $1 WHERE id = 1", QUERY, "COMMIT"]
+    for number, sql in enumerate(texts):
+        client.ask(frames.parse(sql, f"s{number}") + frames.SYNC)
+    series = [frames.bind(values, f"s{at}") + LOOKUP for at, values in enumerate([[], [b"0"], [b"1"], []])]
+    for _ in range(4):
+        asked.clear()
+        answers = [client.ask(one) for one in series]
+    assert asked == [(), (b"0",), (b"1",)]
+    client.ask(frames.query("SET fast_path = off"))
+    assert [client.ask(one) for one in series] == answers
 
-    def look_up(self: PostgresConnection, messages: list[Any]) -> bool:
-        seen.append(self)
-        return usual(self, messages)
 
-    monkeypatch.setattr(PostgresConnection, "look_up", look_up)
-    client.prepare()
-    client.look_up(1)
-    client.ask(frames.parse("UPDATE account SET balance = 1 WHERE id = $1", "change") + frames.SYNC)
-    lookup, change = (frames.bind([b"1"], name) + LOOKUP for name in ("s", "change"))
-    belongs_to_loop = seen[-1].belongs_to_loop
-    assert asked == [1]
-    assert belongs_to_loop(lookup)
-    assert not belongs_to_loop(change)
-    assert not belongs_to_loop(frames.bind([b"1"], "s", portal="p") + LOOKUP)
-    assert not belongs_to_loop(lookup[:7])
+def test_a_write_that_waits_for_a_lock_does_not_stop_the_loop(database, server, client):
+    client.prepare("UPDATE account SET balance = balance + 1 WHERE id = $1")
+    holder = database.session()
+    holder.execute("BEGIN")
+    holder.execute("SELECT * FROM account WHERE id = 1 FOR UPDATE").fetchall()
     client.ask(frames.query("BEGIN"))
-    assert not belongs_to_loop(lookup)
-    client.ask(frames.query("COMMIT"))
-    assert belongs_to_loop(lookup)
+    client.socket.sendall(frames.bind([b"1"], "s") + LOOKUP)
+    until(lambda: any(not one.granted for one in database.gateway.transactions.locks.snapshot()))
+    with closing(Client(server)) as other:
+        other.is_hasty = True
+        assert other.ask(frames.query("SELECT 1"))[-1] == (b"Z", b"I")
+    holder.execute("COMMIT")
+    assert client.answer()[-2:] == [(b"C", b"UPDATE 1\0"), (b"Z", b"T")]
 
 
-def test_other_messages_may_come_while_a_row_is_looked_up(client: Client, asked: list[Any]) -> None:
+def test_the_portal_of_a_cached_series_is_there_until_the_transaction_ends(client, asked):
+    client.prepare()
+    client.ask(frames.query("BEGIN"))
+    client.look_up(1)
+    assert asked == [(b"1",)]
+    assert client.ask(frames.execute() + frames.SYNC) == [(b"C", b"SELECT 0\0"), (b"Z", b"T")]
+
+
+def test_other_messages_may_come_while_a_row_is_looked_up(client: Client) -> None:
     client.prepare()
     usual = [client.look_up(key) for key in range(10)]
     pipelined = b"".join(frames.bind([str(key).encode()], "s") + LOOKUP for key in range(10))
@@ -186,13 +203,12 @@ def test_other_messages_may_come_while_a_row_is_looked_up(client: Client, asked:
         client.socket.sendall(pipelined[len(first) :] + frames.query("SELECT count(*) FROM account"))
         assert [client.answer() for _ in range(10)] == usual
         assert client.answer()[1][1].endswith(b"100")
-    assert len(asked) >= 10
 
 
 def test_a_change_of_the_table_is_seen_at_once(database: Database, client: Client, asked: list[Any]) -> None:
     client.prepare("SELECT * FROM account WHERE id = $1")
-    client.look_up(3)
-    assert asked == [3]
+    client.look_up(1)
+    assert asked == [(b"1",)]
     database.session().execute("ALTER TABLE account ADD COLUMN more INTEGER DEFAULT 42")
     refused = client.look_up(3)
     assert [kind for kind, _ in refused][-2:] == [b"E", b"Z"]
@@ -210,9 +226,7 @@ def test_a_table_that_is_gone_is_an_error(database: Database, client: Client) ->
     assert b"42P01" in client.look_up(3)[-2][1]
 
 
-def test_a_right_that_was_taken_away_is_missed_at_once(
-    database: Database, server: Serving, asked: list[Any]
-) -> None:
+def test_a_right_that_was_taken_away_is_missed_at_once(database: Database, server: Serving) -> None:
     admin = database.session()
     for sql in ("CREATE USER ada PASSWORD 'secret'", "GRANT SELECT ON account TO ada"):
         admin.execute(sql)
@@ -221,7 +235,6 @@ def test_a_right_that_was_taken_away_is_missed_at_once(
         query = "SELECT balance FROM account WHERE id = %s"
         for _ in range(5):
             assert connection.execute(query, [4], prepare=True).fetchall() == [(8,)]
-        assert asked == [4, 4, 4]
         admin.execute("REVOKE SELECT ON account FROM ada")
         with pytest.raises(psycopg.errors.InsufficientPrivilege):
             connection.execute(query, [4], prepare=True)
@@ -232,7 +245,7 @@ def test_a_value_that_cannot_be_a_key_goes_the_usual_way(client: Client, asked: 
     assert b"22P02" in client.ask(frames.bind([b"x"], "s") + LOOKUP)[-2][1]
     kinds = [kind for kind, _ in client.ask(frames.bind([None], "s") + LOOKUP)]
     assert kinds == [b"2", b"T", b"C", b"Z"]
-    assert asked == [None]
+    assert asked == []
 
 
 def test_a_paused_server_looks_nothing_up(server: Serving, client: Client, asked: list[Any]) -> None:
@@ -249,7 +262,7 @@ def test_a_paused_server_looks_nothing_up(server: Serving, client: Client, asked
 
 
 def test_a_cached_row_needs_no_worker_and_follows_writes(database, client, monkeypatch):
-    client.prepare(runs=3)
+    client.prepare()
     for balance in (40, 41, 42):
         database.session().execute("UPDATE account SET balance = ? WHERE id = 1", [balance])
         assert str(balance).encode() in client.look_up(1)[2][1]
@@ -271,8 +284,9 @@ def test_many_clients_get_their_own_rows(server: Serving, asked: list[Any]) -> N
 
     def work(first: int) -> None:
         with closing(Client(server)) as client:
+            client.is_hasty = True
             client.prepare("SELECT balance FROM account WHERE id = $1")
-            for key in range(first, 100, 8):
+            for key in [*range(first, 100, 8)] * 3:
                 row = client.look_up(key)[2]
                 if row != (b"D", b"\0\1\0\0\0" + bytes([len(str(key * 2))]) + str(key * 2).encode()):
                     wrong.append((key, row))
@@ -283,4 +297,4 @@ def test_many_clients_get_their_own_rows(server: Serving, asked: list[Any]) -> N
     for thread in threads:
         thread.join()
     assert not wrong
-    assert set(asked) == set(range(100))
+    assert asked

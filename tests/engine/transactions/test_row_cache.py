@@ -1,0 +1,74 @@
+"""Whole pages: what they hold, how many are read at a time, and what they cost."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.running.dml.point.tables import describe
+from duckraft.engine.transactions.row_cache import INEXACT
+from duckraft.engine.transactions.write_set import UNKNOWN
+
+
+@pytest.fixture
+def database():
+    with Database.open(shards=1) as database:
+        yield database
+
+
+def cache_of(database, *statements):
+    for sql in statements:
+        database.session().execute(sql)
+    cache = database.gateway.transactions.stores[0].memtable.cache
+    cache.limit_bytes = 64 << 20
+    return cache, describe(database.gateway, database.catalog.table("main", "t")).layout
+
+
+def test_a_page_gives_the_values_of_duckdb(database):
+    cache, layout = cache_of(
+        database,
+        "CREATE TABLE t (name VARCHAR, k BIGINT, n INT, u UBIGINT, b BOOL, d DATE, PRIMARY KEY (name, k))",
+        f"INSERT INTO t VALUES ('a', -2, NULL, 1, true, '2026-01-01'), ('a', -7, 5, {2**64 - 1}, false, NULL),"
+        " ('a', -3, 1, 1, true, 'infinity'), ('b', -4, 1, 1, true, NULL)",
+    )
+    assert cache.load(layout, ("a", -1), expects_neighbors=True) is None
+    stored = database.session().execute("FROM t WHERE k IN (-2, -7) ORDER BY k").fetchall()
+    assert repr([cache.get(layout, ("a", key)) for key in (-7, -2)]) == repr(stored)
+    assert cache.get(layout, ("a", -3)) is INEXACT
+    assert cache.get(layout, ("a", -4)) is cache.get(layout, ("a", -1024)) is None
+    assert cache.get(layout, ("b", -4)) is cache.get(layout, ("a", 0)) is UNKNOWN
+
+
+def test_a_second_page_of_a_run_brings_the_whole_run(database):
+    cache, layout = cache_of(
+        database,
+        "CREATE TABLE t (k INT PRIMARY KEY, v INT)",
+        "INSERT INTO t SELECT range, -range FROM range(20000)",
+    )
+    cache.load(layout, (0,), expects_neighbors=True)
+    assert cache.get(layout, (1024,)) is UNKNOWN
+    assert cache.load(layout, (5000,), expects_neighbors=True) == (5000, -5000)
+    assert [cache.get(layout, (key,)) for key in range(16384)] == [(key, -key) for key in range(16384)]
+    assert cache.get(layout, (16384,)) is UNKNOWN
+    assert cache.size_bytes < 20 * 16384
+
+
+def test_no_run_is_read_that_would_push_out_other_pages(database):
+    cache, layout = cache_of(
+        database, "CREATE TABLE t (k INT PRIMARY KEY)", "INSERT INTO t FROM range(20000)"
+    )
+    cache.limit_bytes = 50_000
+    for key in (0, 5000):
+        cache.load(layout, (key,), expects_neighbors=True)
+    assert [cache.get(layout, (key,)) for key in (1, 2000, 5001)] == [(1,), UNKNOWN, (5001,)]
+
+
+def test_a_small_page_brings_no_run_of_long_rows(database):
+    cache, layout = cache_of(
+        database,
+        "CREATE TABLE t (k INT PRIMARY KEY, s VARCHAR)",
+        "INSERT INTO t SELECT range, repeat('x', 2000) FROM range(1023, 4096)",
+    )
+    for key in (0, 1024):
+        cache.load(layout, (key,), expects_neighbors=True)
+    assert cache.get(layout, (2048,)) is UNKNOWN
