@@ -29,6 +29,7 @@ from ..storage import interruption
 from ..storage.log_clock import LogClock
 from .acknowledging import Acknowledging
 from .barriers import Barriers
+from .pacing import Pacing
 from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of, time_of
 from .ticket import Ticket
 
@@ -79,6 +80,7 @@ class Journal:
         clock: LogClock | None = None,
     ) -> None:
         self.acknowledging = Acknowledging()
+        self.pacing = Pacing()
         self._on_status = on_status
         self.appending = threading.RLock()
         """Held by whoever appends, so that the parts of a record are neighbours, or commits that are applied together:
@@ -350,6 +352,7 @@ class Journal:
 
     def _stir(self) -> None:
         self._is_stirred = True
+        self.pacing.hurry()
         self._work.notify_all()
 
     def _may_replay(self) -> bool:
@@ -531,6 +534,8 @@ class Journal:
         change = Change(entry.index, begins_at, entry.data, parts, found)
         if ticket is None or ticket.term != entry.term or ticket.told.is_set():
             self._todo.append(change)
+            if kind is not Kind.COMMIT:  # A query waits for a MARK, and DDL should show everywhere soon.
+                self.pacing.hurry()
         elif ticket.is_early:
             del self._tickets[entry.index]
             if entry.index in self._applying:

@@ -15,18 +15,16 @@ from .records import Change
 
 _WANTED_S = 1.0
 """For so long behind a reader more are expected."""
-_FEW, _SMALL_BYTES = 128, 64 << 10
+_REST_PER_WORK, _LONGEST_REST_S = 5, 0.25
+"""Replay then takes a sixth of the time, and a single commit delays the next one by some milliseconds only."""
+_FEW, _SMALL_BYTES = 128, 256 << 10
 """More than this in one turn is worth DuckDB's transactions, and may be a backlog or a load."""
 
 
 class Pacing:
-    """That of one replica. One thread rests, any may hurry it.
-
-    rest_s: for how long commits may gather; 0 for not at all.
-    """
+    """That of one replica. One thread rests, any may hurry it."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        self.rest_s = 0.0
         self._clock = clock
         self._wanted_until_s = float("-inf")
         self._is_wanted = threading.Event()
@@ -36,9 +34,9 @@ class Pacing:
         self._wanted_until_s = self._clock() + _WANTED_S
         self._is_wanted.set()
 
-    def rest_after(self, replayed: Sequence[Change]) -> bool:
-        """Let more commits come if these were few and small; whether it has."""
-        if not self.rest_s or not 0 < len(replayed) < _FEW:
+    def rest_after(self, replayed: Sequence[Change], took_s: float) -> bool:
+        """Let more commits come if these were few and small; whether it has. took_s: to replay them."""
+        if not 0 < len(replayed) < _FEW:
             return False
         self._is_wanted.clear()
         is_large = any(one.parts or one.earlier for one in replayed) or (
@@ -46,5 +44,5 @@ class Pacing:
         )
         if is_large or self._clock() < self._wanted_until_s:
             return False
-        self._is_wanted.wait(self.rest_s)
+        self._is_wanted.wait(min(_REST_PER_WORK * took_s, _LONGEST_REST_S))
         return True

@@ -74,11 +74,14 @@ class Replay:
         self._connections: dict[int, duck.Connection] = {}
         self.is_full = False
         """Whether it waits for room on the disk."""
+        self.took_s = 0.0
+        """How long the last `run` has worked."""
         self._lacks_memory = False
 
     def run(self, timeout_s: float) -> Sequence[Change]:
         """Apply what is due, which is returned, or wait for it. Raises errors.Error."""
         changes = self._journal.take(TOGETHER, timeout_s)
+        began_s = time.monotonic()
         commits: list[Change] = []
         for change in changes:
             records = change.records()
@@ -96,6 +99,7 @@ class Replay:
                 commits.append(change)
         self._commit(commits)
         self.is_full = self._lacks_memory = False
+        self.took_s = time.monotonic() - began_s
         return changes
 
     def close(self) -> None:

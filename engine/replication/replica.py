@@ -31,7 +31,6 @@ from .catalog_store import ClusterCatalogStore
 from .checksum_runs import ChecksumRuns
 from .following import follow, hide_callable
 from .journal import BaseBackupNeededError, Journal
-from .pacing import Pacing
 from .records import Record
 from .replay import Replay
 from .shard_log import ClusterLog
@@ -78,7 +77,6 @@ class Replica:
         self.is_primary = False
         self.checksums = ChecksumRuns(gateway)
         self.marked = MarkedSnapshots(gateway, journal.driver.id)
-        self.pacing = Pacing()
         self._given_up: str | None = None
         self._log = cluster_log
         self._store = store
@@ -140,7 +138,6 @@ class Replica:
     def close(self) -> None:
         """Take part no longer. The database, which is to be closed next, can be read until then."""
         self._closing.set()
-        self.pacing.hurry()
         self.journal.stir()
         for thread in self._threads:
             thread.join()
@@ -173,7 +170,7 @@ class Replica:
                 elif self._is_wrong(status):
                     self._change_role(status)
                 elif not status.leads:
-                    self.pacing.rest_after(replayed)
+                    self.journal.pacing.rest_after(replayed, self._replay.took_s)
         except Exception as error:
             if self._closing.is_set():
                 return  # Such as for want of room on the disk. What is not applied is in the log.

@@ -170,7 +170,7 @@ class NodeCluster:
                 return
             self._check_disks(of_this_node=True)
             position = max(position, journal.barriers.index(timeout_s))
-        self._replica.pacing.hurry()
+        journal.pacing.hurry()
         is_shown = journal.wait_defined if only_definitions else journal.wait_applied
         if position and not is_shown(position, timeout_s):
             raise OperationalError(

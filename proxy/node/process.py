@@ -49,8 +49,6 @@ _SPREAD_S = 1.0
 _MEMORY_S = 0.5
 _TASKS_S = 0.1
 """How soon a node that has become the primary goes on with tasks: statements may wait at a fence of one."""
-_GROUP_REST_S = 0.2
-"""For so long the replica of a group lets small commits gather: its node has other groups to work for."""
 _GROUP_ALERTS_S = 60.0
 """How often the process of a group looks at the rules of alerts. Those that are urgent, its home cluster looks at."""
 _DISK_FULL = "53100"
@@ -137,7 +135,6 @@ def _run(options: NodeOptions, announce: Announce) -> None:
         else:
             archiving[0].know(member.data.replica.gateway)
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
-            member.data.replica.pacing.rest_s = _GROUP_REST_S
             warm_up(member.data.database, allows_files=options.clients.allow_files)
 
         def begin(server: Server) -> None:

@@ -94,10 +94,29 @@ def _deployed(kind, memory_limit):
             yield f"host={host} port={port} user=test dbname=test"
 
 
-def _load(address, scale, workloads):
+def _load(address, scale, workloads, kind=""):
     pgbench("-i", "-q", "-I", "dtpGv", "-s", str(scale), address)
+    keys = {f"pgbench_{name}": f"{name[0]}id" for name in ("accounts", "tellers", "branches")}
     if "sysbench" in workloads:
         _sysbench(address, "prepare")
+        keys["sbtest1"] = "id"
+    if kind == "groups":
+        _distribute(address, keys)
+
+
+def _distribute(address, keys):
+    """Move the tables into both groups: without SHARD BY, they are in the metadata group."""
+    with psycopg.connect(address, autocommit=True) as connection:
+        for table, key in (keys | {"pgbench_history": "aid"}).items():
+            connection.execute(
+                f"CREATE TABLE moved SHARD BY HASH ({key}) ON GROUPS (on_n1, on_n2) AS FROM {table}"
+            )
+            connection.execute(f"DROP TABLE {table}")
+            connection.execute(f"ALTER TABLE moved RENAME TO {table}")
+            if table in keys:
+                connection.execute(f"ALTER TABLE {table} ADD PRIMARY KEY ({key})")
+        if "sbtest1" in keys:
+            connection.execute("CREATE INDEX k_1 ON sbtest1 (k)")
 
 
 @click.command()
@@ -115,7 +134,7 @@ def oltp(workloads, deployments, scale, seconds, memory_limit):
         _load(reference, scale, workloads)
         for kind in deployments:
             with _deployed(kind, memory_limit) as address:
-                _load(address, scale, workloads)
+                _load(address, scale, workloads, kind)
                 for name in workloads:
                     _, theirs, _, ours = (
                         WORKLOADS[name](one, seconds) for one in (reference, reference, address, address)

@@ -13,11 +13,12 @@ from duckraft.engine.replication.records import Change
 SMALL = Change(1, 1, b"row", ())
 
 
-def test_it_rests_only_if_it_was_told_to() -> None:
-    pacing = Pacing()
-    assert not pacing.rest_after([SMALL])
-    pacing.rest_s = 0.001
-    assert pacing.rest_after([SMALL])
+@pytest.mark.parametrize(("took_s", "rest_s"), [(0.002, 0.01), (10.0, 0.25)])
+def test_it_rests_in_proportion_to_its_work(took_s, rest_s, monkeypatch) -> None:
+    rests: list[float] = []
+    monkeypatch.setattr(threading.Event, "wait", lambda _, timeout_s: rests.append(timeout_s))
+    assert Pacing().rest_after([SMALL], took_s)
+    assert rests == [pytest.approx(rest_s)]
 
 
 @pytest.mark.parametrize(
@@ -27,21 +28,19 @@ def test_it_rests_only_if_it_was_told_to() -> None:
 )
 def test_it_goes_on_where_nothing_is_gained(replayed: list[Change]) -> None:
     pacing = Pacing()
-    pacing.rest_s = 0.001
-    assert not pacing.rest_after(replayed)
+    assert not pacing.rest_after(replayed, 0.001)
 
 
 def test_it_goes_on_for_a_while_behind_a_reader() -> None:
     now_s = [0.0]
     pacing = Pacing(lambda: now_s[0])
-    pacing.rest_s = 0.001
     pacing.hurry()
-    assert not pacing.rest_after([SMALL])
+    assert not pacing.rest_after([SMALL], 0.001)
     now_s[0] = 2.0
-    assert pacing.rest_after([SMALL])
+    assert pacing.rest_after([SMALL], 0.001)
 
 
-def test_a_reader_ends_the_rest() -> None:
+def test_a_reader_ends_the_rest(monkeypatch) -> None:
     is_about_to_rest = threading.Event()
 
     def clock() -> float:
@@ -51,9 +50,9 @@ def test_a_reader_ends_the_rest() -> None:
         return 0.0
 
     pacing = Pacing(clock)
-    pacing.rest_s = 600.0
+    monkeypatch.setattr("duckraft.engine.replication.pacing._LONGEST_REST_S", 600.0)
     with ThreadPoolExecutor(1) as replica:
-        resting = replica.submit(pacing.rest_after, [SMALL])
+        resting = replica.submit(pacing.rest_after, [SMALL], 600.0)
         assert is_about_to_rest.wait(60)
         pacing.hurry()
         assert resting.result(60)
