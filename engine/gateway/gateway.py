@@ -224,8 +224,10 @@ class Gateway:
         *qualifiers, _ = name
         if not qualifiers or qualifiers[0].lower() == HOME:
             return False
-        first = qualifiers[0]
-        return len(qualifiers) > 1 or (first.lower() in self._attached() and not self.has_schema(first))
+        first = qualifiers[0].lower()
+        if len(qualifiers) > 1 or first == "main":  # No database can be called so.
+            return len(qualifiers) > 1
+        return (first == "temp" or first in self._attached()) and not self.has_schema(first)
 
     def has_schema(self, schema: str) -> bool:
         """Whether this database has a schema of this name."""
