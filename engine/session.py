@@ -31,8 +31,8 @@ from .running import dispatch
 from .running.cached_plans import CachedPlan, CachedPlans
 from .running.configuring import invalidation, kept, on_commit, paths, profiling
 from .running.context import Context
-from .running.dml import borrowing, temporary
-from .running.dml.handing_in import handed_in
+from .running.dml import frame_views, temporary
+from .running.dml.uploaded_rows import handed_in
 from .running.forwarding.at_primary import AtPrimary
 from .running.forwarding.read_consistency import ReadConsistency
 from .running.permitting import permission
@@ -311,12 +311,12 @@ class Session:
     def borrow(self, name: str, frame: object) -> None:
         """Have a name mean a frame of this process, as a temporary view, until `give_back`. Raises errors.Error."""
         self.set_aside()
-        borrowing.borrow(self.context, name, frame)
+        frame_views.borrow(self.context, name, frame)
 
     def give_back(self, name: str) -> None:
         """Let go of a frame. Rows that are still to come of it are put aside first. Raises errors.Error."""
         self.set_aside()
-        borrowing.give_back(self.context, name)
+        frame_views.give_back(self.context, name)
 
     def use(self, path: SearchPath | None) -> None:
         """Have names mean what a path says, whether its schemas are there or not. Raises errors.Error."""

@@ -51,7 +51,7 @@ class GroupSession(PrimarySession, Protocol):
     def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
         """Run a query, and keep its rows there until the next offer, or the end of the transaction.
 
-        is_dealt: as `running/distributed/queries/offering.py` has it. Raises errors.Error.
+        is_dealt: as `running/distributed/queries/shuffle_source.py` has it. Raises errors.Error.
         """
         ...
 

@@ -1,6 +1,6 @@
 """The protocols for commits and consistent snapshots across replication groups.
 
-They perform no I/O: they yield requests, which `running/distributed/connections/asking.py` sends to the groups.
+They perform no I/O: they yield requests, which `running/distributed/connections/step_requests.py` sends to the groups.
 
 - `commits.py`: all groups but one prepare the transaction by name. The remaining group commits with a row containing
   that name, which is the decision. Groups that a `SERIALIZABLE` transaction has only read vote first, because a

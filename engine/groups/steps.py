@@ -5,7 +5,8 @@ raised where they stand.
 
     answer = yield Hold("east")
 
-Leaves to others: asking (`running/distributed/connections/asking.py`; in simulations, `tests/simulation/groups.py`).
+Leaves to others: asking (`running/distributed/connections/step_requests.py`; in simulations,
+`tests/simulation/groups.py`).
 """
 
 from __future__ import annotations

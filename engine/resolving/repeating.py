@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ..lazy import dataclass
-from ..running.dml.unsteady import unsteady_call
+from ..running.dml.volatility import unsteady_call
 from ..sql.determinism import GENERATORS
 from ..sql.lexer import significant
 from ..sql.names import folded

@@ -33,7 +33,7 @@ from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Column
 from .context import Context
-from .dml.keys.binding import bindable
+from .dml.keys.bindable_sql import bindable
 from .locks import TOKEN
 from .permitting import permission
 from .prepared import shard_of_target

@@ -201,7 +201,7 @@ def _attempt(context: Context, statement: Statement, parameters: Parameters) -> 
         if isinstance(error, IntegrityError) and error.violated is None:
             _tell_violated(context, statement.written, error)
         if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
-            from .distributed.names.missing import tell_missing  # Late: few databases have groups.
+            from .distributed.names.unavailable_shards import tell_missing  # Late: few databases have groups.
 
             tell_missing(context, statement, error)
         if isinstance(error, RecursionError):
@@ -272,7 +272,7 @@ def _settle_moment(context: Context, statement: Statement) -> None:
 
         release_snapshot_for(context, statement)
     elif gateway.catalog.grouped and gateway.groups is not None and not context.client.node:
-        from .distributed.transactions.ending import before_statement
+        from .distributed.transactions.transaction_control import before_statement
 
         before_statement(context, transaction, statement)
     else:
@@ -283,7 +283,7 @@ def _fail(context: Context, error: BaseException) -> None:
     """A statement has failed, and with it the transaction that is open."""
     context.connections.transactions.fail(error)
     if context.group_sessions is not None:
-        from .distributed.transactions.ending import after_failure
+        from .distributed.transactions.transaction_control import after_failure
 
         after_failure(context)
 

@@ -2,7 +2,7 @@
 
 Promises: what is refused has done nothing, and an open transaction goes on. Definitions, settings and the ends of
 transactions are never refused.
-Leaves to others: who relies on it, and why (`distributed/connections/outdated.py`).
+Leaves to others: who relies on it, and why (`distributed/connections/stale_plans.py`).
 """
 
 from __future__ import annotations

@@ -26,7 +26,7 @@ from ..storage import duck
 from ..system_tables.filling import fill_system_tables
 from ..types import Parameters, quote_string
 from .context import Context
-from .dml.keys.binding import bindable
+from .dml.keys.bindable_sql import bindable
 from .reading.row_numbers import with_rowids
 
 VARIABLE = "duckraft_prepared"

@@ -3,7 +3,7 @@
 Python has no months of intervals, no nanoseconds and no infinite moments. DuckDB keeps what a change has returned, so
 it can leave as the rows of a query do.
 Promises: the change runs once. Nothing of Arrow is imported until somebody wants it.
-Leaves to others: the rows of several shards in one result (`running/dml/returned.py`).
+Leaves to others: the rows of several shards in one result (`running/dml/returning_order.py`).
 """
 
 from __future__ import annotations

@@ -309,7 +309,7 @@ class NodeConnection(LinesConnection):
             rows = self._offers.fetch([Offer(**one) for one in told["take"]], told["part"])
             with rows:
                 return self.session.execute(sql, parameters, rows)
-        from duckraft.engine.running.distributed.queries.offering import offer  # Late: it needs Arrow.
+        from duckraft.engine.running.distributed.queries.shuffle_source import offer  # Late: it needs Arrow.
 
         self._withdraw()
         result = self.session.execute(sql, parameters, arrow=exactly)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.pg_catalog.types import duckdb_type, pg_type
 from duckraft.engine.results.result import Result
-from duckraft.engine.running.dml.pinned import MOST_KEYS
+from duckraft.engine.running.dml.pinned_keys import MOST_KEYS
 from duckraft.engine.sql.classify import StatementKind
 from duckraft.engine.storage.rows import HANDED_IN
 from duckraft.engine.types import Parameters, quote_identifier

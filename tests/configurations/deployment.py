@@ -16,7 +16,7 @@ from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.running.distributed.remote import RoundRobin
-from duckraft.engine.running.dml import dealt
+from duckraft.engine.running.dml import round_robin
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier
@@ -135,7 +135,7 @@ def _restart_round_robin(database: Database) -> None:
     """Its counters outlive tables, and decide which group and which shard get the rows of a table without a key."""
     database.gateway.shared(RoundRobin).turns = itertools.count()
     for one in with_groups(database):
-        one.gateway.shared(dealt.Turns)._dealt.clear()
+        one.gateway.shared(round_robin.Turns)._dealt.clear()
 
 
 def _drop_all(session: Session) -> None:

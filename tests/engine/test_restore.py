@@ -21,7 +21,7 @@ from duckraft.engine.coordination.outline import GroupOutline, Outline
 from duckraft.engine.database import Database
 from duckraft.engine.groups.names import name_for
 from duckraft.engine.restore import list_backups, restore
-from duckraft.engine.running.distributed.connections.asking import DECISIONS
+from duckraft.engine.running.distributed.connections.step_requests import DECISIONS
 from duckraft.engine.storage.log_clock import now_us
 
 GROUPS = (GroupOutline("East", "e", 3), GroupOutline("west", "w", 3), GroupOutline("unused", "u", 1))

@@ -30,7 +30,7 @@ from duckraft.engine.catalog.store import (
 )
 from duckraft.engine.database import Database
 from duckraft.engine.running.distributed.connections.sessions import sessions_of
-from duckraft.engine.running.distributed.transactions.committing import settle_group
+from duckraft.engine.running.distributed.transactions.two_phase_commit import settle_group
 from duckraft.engine.session import Session
 from tests.cluster.processes import Cluster
 from tests.engine.gateway.support import error_of, rows

@@ -1,7 +1,7 @@
 """The users of the tables in the simulation of resharding, on nodes that hear of a new layout late.
 
 A statement is planned by its node's catalog, and let in or refused by each site as the engine's `fencing.py` and
-`outdated.py` have it. What it finds there is held against the ledger.
+`stale_plans.py` have it. What it finds there is held against the ledger.
 Leaves to others: how a commit is decided, and how several groups come to show one moment (`groups.py`).
 """
 

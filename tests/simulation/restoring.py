@@ -18,7 +18,7 @@ from enum import Enum, auto
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.groups import commits
 from duckraft.engine.groups.steps import HOME, Ask, Commit, End, Note, Prepare, Refuse
-from duckraft.engine.running.distributed.connections.asking import carry_out
+from duckraft.engine.running.distributed.connections.step_requests import carry_out
 from duckraft.engine.storage.log_clock import LogClock
 
 from .events import Violation

@@ -18,7 +18,7 @@ import pyarrow as pa
 from ...gateway.gateway import Gateway
 from ...results.result import Result
 from ...running.dml.load import BATCH_ROWS
-from ...running.dml.staged import arrow_moves
+from ...running.dml.staged_load import arrow_moves
 from ...storage import duck, interruption, settings
 from ...storage.rows import HANDED_IN
 from ...types import Parameters, quote_identifier, quote_string

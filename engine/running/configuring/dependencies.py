@@ -20,7 +20,7 @@ from ...sql.statement import Statement
 from ...sql.target import name_of_target, start_of_target
 from ...types import quote_identifier
 from ..context import Context
-from ..dml.trying import as_one
+from ..dml.subtransactions import as_one
 from . import kept
 
 _SETTINGS = {

@@ -12,7 +12,7 @@ from ...results.row_source import BATCH_ROWS
 from ...sql.classify import StatementKind
 from ...sql.statement import Statement
 from ..context import Context
-from ..dml.trying import trying
+from ..dml.subtransactions import trying
 from .kept import CURRENT_POLICY, DEFAULT_POLICY
 
 _FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"

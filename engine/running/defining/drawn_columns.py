@@ -25,7 +25,7 @@ from ..context import Context
 from ..dml import changes
 from ..dml.steps import one_transaction
 from ..dml.temporary import is_about_temporary
-from ..dml.unsteady import unsteady_call
+from ..dml.volatility import unsteady_call
 
 _NEW_VALUE = '"duckraft new value"'
 _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENCES", "CONSTRAINT", "COLLATE"})

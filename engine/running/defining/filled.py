@@ -24,7 +24,7 @@ from ...storage.settings import Settings
 from ...types import quote_identifier
 from ..dml.columns import insertable_columns
 from ..dml.identity import Identity, identity_of, matched, old_name
-from ..dml.unsteady import unsteady_call
+from ..dml.volatility import unsteady_call
 
 _VALUE = '"duckraft value"'
 _BEFORE_NAME = frozenset({"COLUMN", "IF", "NOT", "EXISTS"})

@@ -28,7 +28,7 @@ from ...sql.names import folded
 from ...sql.sequences import on_shards
 from ...types import quote_identifier, quote_string
 from ..dml.columns import insertable_columns
-from ..dml.unsteady import unsteady_call
+from ..dml.volatility import unsteady_call
 from .added_unique import item_added
 
 _REFUSED = re.compile(

@@ -24,7 +24,7 @@ from ...sql.lexer import matching_parenthesis, significant
 from ...storage import duck
 from ...storage.settings import for_tables
 from ...types import Column, Parameters, quote_identifier
-from ..dml.unsteady import unsteady_call
+from ..dml.volatility import unsteady_call
 
 _SCRATCH = "__duckraft_scratch"
 

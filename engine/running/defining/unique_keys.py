@@ -21,7 +21,7 @@ from ...sql.constraints import IndexClause, UniqueClause, with_columns
 from ...sql.lexer import significant
 from ...storage import duck
 from ...types import quote_identifier
-from ..dml.unsteady import unsteady_call
+from ..dml.volatility import unsteady_call
 
 _SCRATCH = "__duckraft_keyed"
 

@@ -32,21 +32,21 @@ from ..reading.row_numbers import with_rowids
 from ..switches import MovedError
 from ..transactions import own_transaction
 from .connections.home import is_primary
-from .connections.outdated import MovedPlanError, OutdatedPlanError
 from .connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
+from .connections.stale_plans import MovedPlanError, OutdatedPlanError
 from .definitions import schema_changes
 from .definitions.fence import fenced, fenced_tables
 from .definitions.group_ddl import DistributedDdl, affected_tables
 from .explaining import explain
 from .footprint import Footprint, footprint_of
-from .names.naming import EXPLAINS, named
+from .names.named_tables import EXPLAINS, named
 from .names.own_types import written_out
-from .queries import reading
-from .queries.feeding import run_fed
-from .queries.fetching import localized, run_listing
+from .queries import query_execution
+from .queries.query_sinks import run_fed
+from .queries.remote_rows import localized, run_listing
 from .remote import attach
 from .routing import can_coordinate, is_fed
-from .transactions import committing, ending
+from .transactions import transaction_control, two_phase_commit
 
 RunHere = Callable[[Statement, Parameters], Result]
 
@@ -55,8 +55,8 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
     """Run a statement that uses distributed tables; None for any other. run_here: passes one to the executor."""
     attach(context)
     if statement.kind is StatementKind.TRANSACTION:
-        is_ours = parameters is None and ending.is_about_groups(context, statement)
-        return ending.transact(context, statement) if is_ours else None
+        is_ours = parameters is None and transaction_control.is_about_groups(context, statement)
+        return transaction_control.transact(context, statement) if is_ours else None
     if not context.gateway.catalog.grouped:
         return None
     if (footprint := footprint_of(context, statement)) is not None:
@@ -110,9 +110,9 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
                 return run_here(statement.in_words(text), parameters_in(text, parameters))
         statement = statement.in_words(with_rowids(context, statement.text))
         if not statement.names_files:
-            return reading.run_query(context, sessions, found, statement.text, parameters)
+            return query_execution.run_query(context, sessions, found, statement.text, parameters)
         with reading_files(context, statement, parameters) as (readable, given):
-            return reading.run_query(context, sessions, found, readable.text, given)
+            return query_execution.run_query(context, sessions, found, readable.text, given)
 
 
 def _write(
@@ -141,7 +141,7 @@ def _write(
         ):
             result = run_here(statement, parameters)
             if is_outermost:
-                committing.commit_groups(context, sessions, transaction)
+                two_phase_commit.commit_groups(context, sessions, transaction)
             return result
     finally:
         transactions.is_remote = was_remote

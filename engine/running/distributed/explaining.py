@@ -1,8 +1,8 @@
 """EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE of queries on distributed tables: each group is a shard.
 
 Promises: the plan is the one that runs. Without ANALYZE nothing is run.
-Leaves to others: the plans themselves (`queries/reading.py`), how they look (`planner/explain.py`), what a group does
-with its part: EXPLAIN tells that there.
+Leaves to others: the plans themselves (`queries/query_execution.py`), how they look (`planner/explain.py`), what a
+group does with its part: EXPLAIN tells that there.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ from ...types import Parameters, Row
 from ..context import Context
 from ..explaining import check_binds, group_routes, keyed_plan, routes_result, told
 from ..reading.row_numbers import with_rowids
-from .names.naming import explained
+from .names.named_tables import explained
 from .queries.planning import plan_over
-from .queries.reading import run_plan, with_pivot_values
+from .queries.query_execution import run_plan, with_pivot_values
 
 if TYPE_CHECKING:
     from ...catalog.model import GroupedTable

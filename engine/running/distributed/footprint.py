@@ -20,8 +20,8 @@ from ...sql.target import name_of_target
 from ...sql.within import changes_within
 from ..dml.events import has_steps
 from ..dml.shapes import WriteShapes
-from .names.naming import EXPLAINS, explained, named
-from .transactions.beside import tables_at_home
+from .names.named_tables import EXPLAINS, explained, named
+from .transactions.local_tables import tables_at_home
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog, GroupedTable, Table

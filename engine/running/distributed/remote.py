@@ -3,7 +3,7 @@
 A shard is one group. All copies of a reference table are one shard, which is written everywhere and read anywhere.
 Promises: groups are locked in the order of their names. Only a group that has written rows, or locked some on request,
 takes part in two-phase commit. A statement that is one text for one group needs one round trip.
-Leaves to others: the commit (`transactions/committing.py`), queries (`queries/fetching.py`).
+Leaves to others: the commit (`transactions/two_phase_commit.py`), queries (`queries/remote_rows.py`).
 """
 
 from __future__ import annotations
@@ -37,12 +37,12 @@ from ...storage.arriving import arriving
 from ...storage.returning import Kept, run_returning
 from ...storage.rows import HANDED_IN, ROWS_NAME, parts, without_views
 from ...types import Column, Parameters, Row, quote_identifier
-from .connections.at_once import at_once
+from .connections.fan_out import at_once
 from .connections.sessions import GroupSessions, sessions_of
-from .names.naming import called_macro, calls_sequence
+from .names.named_tables import called_macro, calls_sequence
 from .names.own_types import written_out
-from .queries import fetching
-from .transactions.moments import enter
+from .queries import remote_rows
+from .transactions.consistent_snapshots import enter
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -251,22 +251,24 @@ class RemoteParticipant:
     def reading(self, query: Composed, parameters: Parameters, names: str) -> Iterator[Composed]:
         del names
         self._lock_targets()
-        with at_position(None), fetching.fetched(self._context, query.sql, parameters) as rows:
+        with at_position(None), remote_rows.fetched(self._context, query.sql, parameters) as rows:
             yield Composed(((rows, None),))
 
     def query(self, sql: str, parameters: Parameters) -> Result | None:
         context = self._context
-        return fetching.run_within(context, sql, parameters) if fetching.is_remote(context, sql) else None
+        return (
+            remote_rows.run_within(context, sql, parameters) if remote_rows.is_remote(context, sql) else None
+        )
 
     @contextmanager
     def fetching(
         self, statement: Statement, parameters: Parameters, target: Table | None
     ) -> Iterator[tuple[Statement, Parameters]]:
-        if not fetching.needs_rows(self._context, statement, target):
+        if not remote_rows.needs_rows(self._context, statement, target):
             yield statement, parameters
             return
         self._lock_targets()
-        with fetching.localized(self._context, statement, parameters, target) as text:
+        with remote_rows.localized(self._context, statement, parameters, target) as text:
             yield statement.in_words(text), parameters_in(text, parameters)
 
     def turn(self, table: Table) -> int:

@@ -25,9 +25,9 @@ from .definitions.fence import fenced_tables
 from .definitions.group_ddl import affected_tables
 from .definitions.placement import groups_for
 from .footprint import DML, Footprint, footprint_of
-from .names.naming import EXPLAINS, explained, find, named
+from .names.named_tables import EXPLAINS, explained, find, named
 from .remote import attach
-from .transactions import ending
+from .transactions import transaction_control
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -43,7 +43,7 @@ _READS = EXPLAINS | {
 def is_for_groups(context: Context, statement: Statement) -> bool:
     """Whether this node runs a statement, whichever is the primary. Raises errors.Error."""
     if statement.kind is StatementKind.TRANSACTION:
-        return ending.is_about_groups(context, statement)
+        return transaction_control.is_about_groups(context, statement)
     if _is_at_primary(context) or not context.gateway.catalog.grouped:
         return False
     attach(context)
@@ -59,7 +59,7 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
 def release_snapshot_for(context: Context, statement: Statement) -> None:
     """End a HOLD SNAPSHOT everywhere before a write, whichever node runs that. Raises errors.Error."""
     if statement.kind in DEFINITIONS or footprint_of(context, statement) is not None:
-        ending.transact(context, Statement("HOLD SNAPSHOT OFF"))
+        transaction_control.transact(context, Statement("HOLD SNAPSHOT OFF"))
 
 
 def can_coordinate(context: Context, statement: Statement, footprint: Footprint) -> bool:

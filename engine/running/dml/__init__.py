@@ -9,11 +9,11 @@
 - `triggers.py` runs DML that fires triggers or is inside `WITH` as steps of one transaction. Shards have no triggers,
   so WAL replay never fires one.
 
-Shards are reached through `engine/participants`, so the same code writes local and distributed tables. Only the fast
-paths for small writes to local shards use their writers directly.
+Shards are reached through `engine/participants`, so the same code writes local and distributed tables. Only
+`point` works below that interface, on local shards: a group runs it for the statements that it is sent.
 
 A bulk load (`load.py`) is slower than in plain DuckDB. No DuckDB statement writes to several files, so rows must leave
 as Arrow and come back. They are also logged, but even without logging a load would take 1.4 times the CPU time.
-`staged.py` handles types that Arrow would alter. `identity.py` identifies rows, because DuckDB's row ids differ between
-copies.
+`staged_load.py` handles types that Arrow would alter. `identity.py` identifies rows, because DuckDB's row ids differ
+between copies.
 """

@@ -2,7 +2,7 @@
 
 At the gateway the expressions of all clauses stand in one query, beside both sides, where a name that both have would
 be ambiguous. DuckDB's parser tells where such names are.
-Leaves to others: names inside subqueries, which these may explain themselves (`shadowing.py`).
+Leaves to others: names inside subqueries, which these may explain themselves (`name_capture.py`).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ...sql.change import ChangeParts, Match, relation_name
 from ...sql.reader import Piece
 from ...storage import duck
 from ...types import quote_identifier
-from .unsteady import is_value_word
+from .volatility import is_value_word
 
 SOURCE_ROW = "duckraft source row"
 """A struct with the columns of a source that is a join, and so has no name to put in front of them."""

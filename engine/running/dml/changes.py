@@ -1,4 +1,4 @@
-"""Changes of data, each in the session's transaction or in one of its own."""
+"""DML statements, each in the session's transaction or in one of its own."""
 
 from __future__ import annotations
 
@@ -102,8 +102,8 @@ def _run(
     """Run a change in the transaction that is open, which keeps the definitions. It fires nothing."""
     from ...participants.lookup import participant_of
     from . import dml
-    from .keys.keeping import keeping
-    from .keys.locking import narrowed
+    from .keys.enforcement import keeping
+    from .keys.lock_scope import narrowed
     from .returning import exactly, wants_exact
     from .targets import WriteTargets
 

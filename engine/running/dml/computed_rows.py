@@ -32,7 +32,7 @@ from .bare_names import with_qualifiers
 from .columns import Described, Insertable, column_of, described_columns, stand_in
 from .identity import SEEN, Identity, identity_of, old_name
 from .job import no_shard
-from .shadowing import with_whole_rows
+from .name_capture import with_whole_rows
 from .staged_change import (
     PLACE,
     STEP,

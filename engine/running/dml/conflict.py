@@ -28,12 +28,12 @@ from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .columns import Insertable, insertable_columns
+from .duplicate_keys import repeated_rows, tell_repeated
 from .job import without_returning
 from .keys.conflicts import keep_first
 from .merge import run_merge
-from .repeated import repeated_rows, tell_repeated
-from .replaying import own_names, unsteady_defaults
-from .returned import in_order, without_mark
+from .replayability import own_names, unsteady_defaults
+from .returning_order import in_order, without_mark
 
 
 def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:

@@ -1,9 +1,9 @@
-"""Changes of data: which road INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE take.
+"""The choice of execution path for INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
 
 An UPDATE or DELETE that each shard can make by itself runs there as the user's own text. Any other, and every MERGE, is
 computed at the gateway and carried to the shards by row number.
 Promises: a statement changes all the shards it should, or raises and changes none.
-Leaves to others: `insert.py`, `copying.py`; the changes computed at the gateway (`computed_rows.py`, `merge.py`).
+Leaves to others: `insert.py`, `copy_from.py`; the changes computed at the gateway (`computed_rows.py`, `merge.py`).
 """
 
 from __future__ import annotations
@@ -48,11 +48,11 @@ from ...storage import duck
 from ...types import Parameters
 from .columns import drawing_defaults
 from .computed_rows import Target, change_rows, target_of
-from .copying import run_copy
+from .copy_from import run_copy
 from .insert import run_insert, values_shard
 from .merge import merge
-from .pinned import PinnedRows
-from .replaying import may_run_again, may_run_on_one_shard
+from .pinned_keys import PinnedRows
+from .replayability import may_run_again, may_run_on_one_shard
 
 if TYPE_CHECKING:
     from .write_target import WriteTarget

@@ -1,6 +1,6 @@
 """INSERT: rows to the shards they belong to.
 
-Three roads, each giving what the next would give:
+Three paths, each giving what the next would give:
 - a VALUES list whose keys all belong to one shard, or a short one for an evenly spread table: one shard gets the user's
   own text;
 - another VALUES list: DuckDB fills a temporary table of the same columns and defaults, whose rows are then dealt out;
@@ -43,14 +43,14 @@ from .conflict import (
     run_conflict,
     told_by,
 )
-from .dealt import MOST_ROWS, DealtRows, Turns
+from .duplicate_keys import tell_repeated
 from .given_rows import STAGING, cast_query, given_columns, staging, with_names
 from .job import Load, without_returning
 from .keys.conflicts import keep_first, kept_conflict, without_conflicts
 from .load import load
-from .pinned import PinnedRows
-from .repeated import tell_repeated
-from .replaying import may_run_on_one_shard, unsteady_defaults
+from .pinned_keys import PinnedRows
+from .replayability import may_run_on_one_shard, unsteady_defaults
+from .round_robin import MOST_ROWS, DealtRows, Turns
 
 
 def run_insert(
@@ -166,7 +166,7 @@ def values_shard(
     if not isinstance(pinned, PinnedRows) or mixes_up(parts, pinned.count):
         return None
     shards = pinned.shards(parameters)
-    # A row without a shard takes the road for many rows, which tells which one it is.
+    # A row without a shard takes the path for many rows, which tells which one it is.
     return next(iter(shards)) if shards is not None and len(shards) == 1 else None
 
 

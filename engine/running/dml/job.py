@@ -1,6 +1,7 @@
-"""What a bulk load is to do, whichever road it takes: the job, its outcome, and the statements both roads share.
+"""A bulk load on either path: the job, its outcome, and the statements that both paths share.
 
-Leaves to others: moving the rows (`load.py` as a stream of Arrow batches, `staged.py` for types that Arrow changes).
+Leaves to others: moving the rows (`load.py` as a stream of Arrow batches, `staged_load.py` for types that Arrow
+changes).
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from ...shards.names import shard_table
 from ...sql.lexer import Kind, significant
 from ...types import Column, Parameters, Row, quote_identifier
 from .columns import column_of
-from .returned import hash_of
+from .returning_order import hash_of
 
 SHARD = "__duckraft_shard"
 """The column that carries a row's shard number beside the columns of the query."""
@@ -29,7 +30,7 @@ class Load:
 
     dealt: how many rows a spread table has already, so that small loads go on where the last one ended.
     tail: `ON CONFLICT …` and `RETURNING …`, as in INSERT. verb: `INSERT INTO`, `INSERT OR REPLACE INTO`, ….
-    told_by: the columns that tell the rows of RETURNING apart where a shard mixes them up, see `returned.py`.
+    told_by: the columns that tell the rows of RETURNING apart where a shard mixes them up, see `returning_order.py`.
     unique: where rows in conflict change others, the columns of the key; of several rows with one, the first counts.
     has_condition: whether others may be left out as well.
     """

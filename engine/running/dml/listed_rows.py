@@ -17,7 +17,7 @@ from ...types import quote_identifier
 from ..context import Context
 from . import temporary
 from .columns import insertable_columns
-from .handing_in import handed_in
+from .uploaded_rows import handed_in
 
 if TYPE_CHECKING:
     import pyarrow as pa

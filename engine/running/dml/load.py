@@ -4,7 +4,7 @@ A reader runs the query and cuts each batch (`scatter.py`); a bounded queue lead
 inserts what arrives through the table's participant.
 Promises: memory is bounded by the queues; the first error of any reader or writer stops them all and is raised; whether
 anything is kept is decided by the caller's transactions, which the writers work in.
-Leaves to others: the query (`insert.py`, `copying.py`, `running/defining/tables.py`), the transactions
+Leaves to others: the query (`insert.py`, `copy_from.py`, `running/defining/tables.py`), the transactions
 (`gateway/connections`).
 """
 
@@ -28,10 +28,10 @@ from ...storage.arriving import arriving
 from ...storage.rows import CHUNK_BYTES, ROWS_NAME, coalesced
 from ...threads import start_thread
 from ..reading.memory import limit_bytes
+from .duplicate_keys import repeated_rows
 from .job import Load, Loaded, no_shard
-from .repeated import repeated_rows
 from .scatter import Piece, deal, scatter
-from .staged import load_staged, must_be_staged
+from .staged_load import load_staged, must_be_staged
 
 if TYPE_CHECKING:
     import pyarrow as pa

@@ -35,9 +35,9 @@ from .computed_rows import (
     target_of,
     value_column,
 )
-from .shadowing import with_one_side
+from .name_capture import with_one_side
 from .staged_change import STEP, staging_table
-from .unsteady import calls_unsteady_function
+from .volatility import calls_unsteady_function
 
 _SOURCE = '"duckraft source"'
 _MESSAGE = '"duckraft message"'

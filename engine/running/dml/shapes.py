@@ -28,15 +28,15 @@ from ...sql.lexer import Kind, significant
 from ...sql.statement import Statement
 from ...types import Parameters
 from .columns import insertable_columns
-from .dealt import DealtRows
 from .dml import planned_change
 from .events import has_triggers
 from .insert import mixes_up, pinned_values
-from .keys.given import ListedRows
 from .keys.known_inserts import InsertedKeys
+from .keys.listed_keys import ListedRows
 from .keys.row_changes import change_of
-from .pinned import Choice, PinnedRows
-from .replaying import own_names
+from .pinned_keys import Choice, PinnedRows
+from .replayability import own_names
+from .round_robin import DealtRows
 from .targets import WriteTargets
 
 CAPACITY = 1024

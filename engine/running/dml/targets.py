@@ -22,11 +22,11 @@ from ...sql.insert import parse_copy, parse_insert
 from ...sql.statement import Statement
 from ...storage import duck
 from ...types import Parameters
-from .dealt import DealtRows
 from .dml import planned_change, truncated_tables
 from .insert import pinned_values
 from .keys.differences import rows_with
 from .keys.row_changes import change_of
+from .round_robin import DealtRows
 from .write_target import WriteTarget
 
 

@@ -1,6 +1,6 @@
 """A change in steps: the triggers before it, the change itself, the triggers after it; and the changes inside a WITH.
 
-Each step is a change like any other, with its own locks, road and entries in the logs, and all are one transaction.
+Each step is a change like any other, with its own locks, path and entries in the logs, and all are one transaction.
 Promises: a trigger fires once for a statement, however many shards that changes; those of one timing by their names.
 What DuckDB refuses on a table with triggers is refused.
 Leaves to others: the transaction and the rows between steps (`steps.py`), bodies FOR EACH ROW (`row_triggers.py`).
@@ -30,9 +30,9 @@ from ..context import Context
 from ..permitting.triggers import check_may_fire
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
-from .copying import as_insert
+from .copy_from import as_insert
 from .events import Event, events_of, is_returned_here
-from .keys.keeping import working
+from .keys.enforcement import working
 from .returning import exactly, wants_exact
 from .row_triggers import for_all_rows
 from .steps import Step, empty_like, into, one_transaction, passed_table

@@ -24,7 +24,7 @@ from ...storage.text_files.doubts import Reading, notices
 from ...storage.text_files.sample import files_meant, take_sample
 from ...types import Column, Parameters, Row
 from ..context import Context
-from ..dml.copying import copied_file
+from ..dml.copy_from import copied_file
 
 _DELIMITERS = ("delim", "delimiter", "sep", "separator")
 _ALL_OF_IT = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)

@@ -34,7 +34,7 @@ from ...sql.target import name_of_target
 from ...storage import duck, interruption
 from ...types import quote_identifier, quote_string
 from ..context import Context
-from ..dml.trying import as_one, trying
+from ..dml.subtransactions import as_one, trying
 
 SCHEMA, LOAD, EXACT = "schema.sql", "load.sql", "exact.duckdb"
 EXACT_MARK = "/* duckraft: as in exact.duckdb */"

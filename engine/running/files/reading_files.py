@@ -29,7 +29,7 @@ from ...storage.text_files.encoding import OTHER, UTF_8, codec_of, looks_like, r
 from ...storage.text_files.sample import Sample, files_meant, local_name, take_sample
 from ...types import Parameters, quote_identifier, quote_string
 from ..context import Context
-from ..dml.copying import filled_columns, format_of, names_in_file
+from ..dml.copy_from import filled_columns, format_of, names_in_file
 from .file_notices import add_notices, text_of
 
 _WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNORECASE)

@@ -1,7 +1,7 @@
 """The rows of tables over groups, for what reads all tables of this database by DuckDB.
 
 Promises: all tables are as of one moment. Rows pass through this node, which needs no room for them.
-Leaves to others: how groups come to show one moment (`distributed/transactions/moments.py`).
+Leaves to others: how groups come to show one moment (`distributed/transactions/consistent_snapshots.py`).
 """
 
 from __future__ import annotations

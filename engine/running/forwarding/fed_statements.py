@@ -53,7 +53,7 @@ def take_apart(context: Context, statement: Statement, parameters: Parameters) -
         case StatementKind.CREATE_TABLE:
             found = _create_table(text)
         case StatementKind.COPY_FROM:
-            from ..dml.copying import as_insert
+            from ..dml.copy_from import as_insert
 
             found = as_insert(context.gateway, context.connections, text, parameters, ALL_ROWS)
         case _:

@@ -57,7 +57,7 @@ from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from .. import locks, prepared
 from ..context import Context
-from ..dml.handing_in import handed_in
+from ..dml.uploaded_rows import handed_in
 from ..files.reading_files import reading_files
 from ..holding import TURN_S, held, is_refusal, refusal
 from ..permitting import permission

@@ -24,7 +24,7 @@ from ...sql.statement import Statement
 from ...storage import interruption
 from ...types import Column, Parameters
 from ..distributed.connections.home import takes_part
-from ..distributed.names.naming import named
+from ..distributed.names.named_tables import named
 from ..distributed.names.own_types import written_out
 from ..dml import temporary
 from ..forwarding import forwarding

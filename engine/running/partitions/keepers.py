@@ -21,9 +21,9 @@ from ...lazy import dataclass
 from ...sql.partitions import Verb, statement_of
 from ...storage import interruption
 from ...types import Parameters
-from ..distributed.connections.at_once import at_once
+from ..distributed.connections.fan_out import at_once
 from ..distributed.connections.sessions import GroupSessions, sessions_of
-from ..distributed.transactions.moments import at_one_moment
+from ..distributed.transactions.consistent_snapshots import at_one_moment
 from ..forwarding.at_primary import labelled
 from ..forwarding.repeated_settings import settings, statement
 from ..holding import is_refusal

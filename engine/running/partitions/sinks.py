@@ -29,8 +29,8 @@ from ...sql.target import name_of_target
 from ...storage.row_files import RowFiles, closed
 from ...storage.rows import HANDED_IN
 from ...types import Column, quote_identifier
-from ..distributed.names.naming import find
-from ..dml.handing_in import handed_in
+from ..distributed.names.named_tables import find
+from ..dml.uploaded_rows import handed_in
 from ..forwarding import forwarding
 from ..permitting import permission
 from ..transactions import own_transaction

@@ -19,7 +19,7 @@ from ...groups.steps import HOME
 from ...resharding import steps
 from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
-from ..distributed.connections.asking import carry_out
+from ..distributed.connections.step_requests import carry_out
 from . import layouts, switching, tasks
 from .comparing import differing
 from .site import keys

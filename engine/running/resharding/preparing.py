@@ -18,7 +18,7 @@ from ...catalog.resharding import Layout, Stage, Task, Trouble
 from ...errors import Error, NotSupportedError
 from ...groups.steps import HOME
 from ...types import quote_identifier
-from ..distributed.connections.asking import DECISIONS
+from ..distributed.connections.step_requests import DECISIONS
 from ..distributed.definitions.macros import share_macros
 from ..distributed.names.own_types import written_out
 from . import layouts, planning, tasks

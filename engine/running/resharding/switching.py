@@ -17,8 +17,8 @@ from ...errors import Error, InternalError
 from ...groups.steps import HOME
 from ...resharding import rules, steps
 from ...types import quote_identifier
-from ..distributed.connections.asking import carry_out
 from ..distributed.connections.sessions import sessions_of
+from ..distributed.connections.step_requests import carry_out
 from ..distributed.definitions.catalog_sync import refresh
 from . import layouts, planning, tasks
 from .site import shadows

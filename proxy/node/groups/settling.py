@@ -17,8 +17,8 @@ from duckraft.engine.groups.steps import HOME
 from duckraft.engine.running.distributed.connections.home import is_primary
 from duckraft.engine.running.distributed.connections.sessions import groups_of, sessions_of
 from duckraft.engine.running.distributed.definitions.schema_changes import finish
-from duckraft.engine.running.distributed.transactions.committing import forget_decisions, settle_group
 from duckraft.engine.running.distributed.transactions.deadlocks import end_deadlocks
+from duckraft.engine.running.distributed.transactions.two_phase_commit import forget_decisions, settle_group
 
 from ..repeating import Repeating
 

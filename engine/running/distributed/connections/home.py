@@ -1,9 +1,9 @@
-"""The database that has the catalog, and all tables that are not over groups, as a part of transactions over groups.
+"""The metadata group, which has the catalog and all local tables, as a participant of distributed transactions.
 
 What a transaction has there is the session's own transaction: on this node, or at the primary. Whatever else the rules
 ask of it (`groups/steps.py`) is asked of the primary in a session beside that one, which may do everything.
-Leaves to others: the commit (`transactions/committing.py`), queries that read both kinds of tables
-(`transactions/beside.py`).
+Leaves to others: the commit (`transactions/two_phase_commit.py`), queries that read both kinds of tables
+(`transactions/local_tables.py`).
 """
 
 from __future__ import annotations

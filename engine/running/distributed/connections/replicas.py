@@ -6,8 +6,8 @@
 Where some nodes of the group are in the zone of this one, only these are chosen.
 Promises: a node that is lost or behind fails no query: the primary reads in its place. At every level but `weak` a
 session never sees less of a group than it has seen or changed there.
-Leaves to others: the moment that is seen (`transactions/moments.py`), how a node knows that it is up to date
-(`forwarding/read_consistency.py` there).
+Leaves to others: the moment that is seen (`transactions/consistent_snapshots.py`), how a node knows that it is up to
+date (`forwarding/read_consistency.py` there).
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 Promises: a session there is opened when it is first needed, for the same client, with the settings of this one. It is
 at the group's primary, or refuses what is sent there; only those of `GroupSessions.at` are at other nodes.
-Leaves to others: what is sent there, and the commit of what several groups have changed (`transactions/committing.py`).
+Leaves to others: what is sent there, and the commit of what several groups have changed
+(`transactions/two_phase_commit.py`).
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from ...forwarding.repeated_settings import Setting, settings, statement
 from ...holding import is_refusal
 from ...reading.forms import KnownForms
 from .home import open_beside
-from .outdated import ConfirmedVersions, PlannedTables, confirm
+from .stale_plans import ConfirmedVersions, PlannedTables, confirm
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

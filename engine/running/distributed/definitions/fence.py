@@ -3,7 +3,7 @@
 Only the metadata group's catalog has these, yet any node may write, by a catalog that lags. So such DDL is a
 transaction that holds the catalog locks of the groups. It gives the tables a new version, then each group's catalog.
 Promises: a write has committed before the DDL reads rows, or is refused by its group and planned again
-(`connections/outdated.py`).
+(`connections/stale_plans.py`).
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from ...defining.definitions import changing_definitions
 from ...defining.foreign_keys import keys_to
 from ...defining.unique_keys import is_kept, is_kept_index
 from ..connections.sessions import sessions_of
-from ..names.naming import find, named
-from .taking_part import take_part
+from ..names.named_tables import find, named
+from .transactional_ddl import take_part
 
 if TYPE_CHECKING:
     from ....catalog.model import GroupedTable, Table

@@ -14,14 +14,14 @@ from ...defining.distributed_tables import uncovers_built_in
 from ...defining.sequences import dependents_of
 from ...switches import MovedError
 from ..connections.sessions import sessions_of
-from ..names.naming import named
+from ..names.named_tables import named
 from ..names.own_types import written_out
 from . import schema_changes
 from .catalog_sync import refresh
 from .fence import fenced_tables
 from .macros import check_macro, macro_change, share_macros, tables_calling, update_macro
 from .tables import sweep
-from .taking_part import defining_in
+from .transactional_ddl import defining_in
 
 if TYPE_CHECKING:
     from ....catalog.model import GroupedTable, Table

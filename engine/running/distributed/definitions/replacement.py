@@ -1,4 +1,4 @@
-"""A table over groups takes the place of another one over groups.
+"""A distributed table replaces another one.
 
 The groups have made and filled it under a name of its own (`aside_name`). Then the catalog names it in the place of the
 old one, with a change that is still to be made: from there on it is decided. Each group drops the old table and renames

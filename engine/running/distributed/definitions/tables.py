@@ -7,7 +7,7 @@ no transaction: each group commits its own, in a table that nobody sees.
 Promises: the catalog names a table only when all its groups have it, with its rows. Until then one that it replaces
 stays as it is.
 Leaves to others: which groups those are (`placement.py`), columns, keys and the strategy (`defining/tables.py`), a
-query that reads tables over groups (`queries/feeding.py`), taking the name of one (`replacement.py`).
+query that reads distributed tables (`queries/query_sinks.py`), taking the name of one (`replacement.py`).
 """
 
 from __future__ import annotations
@@ -45,14 +45,14 @@ from ...defining.tables import sweep as sweep_shards
 from ...defining.triggers import following_triggers
 from ...dml.job import Load
 from ...dml.load import load
-from ..connections.asking import DECISIONS
 from ..connections.sessions import GroupSessions, sessions_of
+from ..connections.step_requests import DECISIONS
 from ..names.own_types import written_out
 from .catalog_sync import made_by, refresh
 from .macros import share_macros
 from .placement import groups_for, parts_in
 from .replacement import finish_replacement, renaming
-from .taking_part import defining_in, take_part
+from .transactional_ddl import defining_in, take_part
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway

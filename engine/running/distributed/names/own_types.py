@@ -1,4 +1,4 @@
-"""Types that users have defined, in statements about tables over groups: each is written out in the place of its name.
+"""Types that users have defined, in statements about distributed tables: each is written out in the place of its name.
 
     CAST(m AS mood)    becomes    CAST(m AS ENUM('sad', 'ok'))
 

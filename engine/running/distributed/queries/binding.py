@@ -26,7 +26,7 @@ from ....sql.pivots import most_columns
 from ....storage import duck
 from ....types import Parameters, quote_string
 from ...context import Context
-from ..names.naming import texts_reached
+from ..names.named_tables import texts_reached
 
 _MOST_TYPES = 4096
 _MOST_PIVOT_COLUMNS = 64

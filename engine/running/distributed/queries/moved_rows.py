@@ -3,7 +3,7 @@
 The groups that have them keep them, dealt into parts, and those that need them fetch their parts from there. Only the
 rows of this database's own tables pass through this process.
 Promises: they go as fast as a group can keep them, a batch at a time. None are left behind when `drop` was called.
-Leaves to others: which rows move, and where to (`planner/distributed`), keeping them (`offering.py`).
+Leaves to others: which rows move, and where to (`planner/distributed`), keeping them (`shuffle_source.py`).
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from ....sql.parameters import parameters_in
 from ....storage import duck, interruption
 from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
 from ....types import Column, Parameters, quote_identifier
-from ...dml.staged import arrow_moves
+from ...dml.staged_load import arrow_moves
 from ...reading.forms import form_of
-from ..connections.at_once import at_once
+from ..connections.fan_out import at_once
 
 if TYPE_CHECKING:
     import pyarrow as pa

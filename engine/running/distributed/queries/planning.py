@@ -4,7 +4,7 @@ A query whose shard keys name one group is sent there as it is. Any other is bou
 `planner/distributed`. If DuckDB cannot export its plan, the query's own text runs at the coordinator, over copies of
 what it uses (`planner/fallback.py`).
 Promises: whatever a query reads beside distributed tables is reported, so that all is read as of one snapshot.
-Leaves to others: running a plan (`reading.py`).
+Leaves to others: running a plan (`query_execution.py`).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from ....types import Parameters
 from ...context import Context
 from ...explaining import check_binds
 from ..connections.sessions import GroupSessions
-from ..names.naming import called_macro, calls_sequence, scans_in, texts_reached
+from ..names.named_tables import called_macro, calls_sequence, scans_in, texts_reached
 from ..names.own_types import written_out
 from .binding import Binding, binds_the_same
 from .sampling import Samples

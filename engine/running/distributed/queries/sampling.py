@@ -16,7 +16,7 @@ from ....gateway.gateway import Gateway
 from ....shards.binding import view_name
 from ....storage import interruption
 from ....types import quote_identifier
-from ..connections.at_once import at_once
+from ..connections.fan_out import at_once
 from ..connections.sessions import GroupSessions, is_loss
 from .statistics import GroupStatistics
 

@@ -1,4 +1,4 @@
-"""Transactions across replication groups: their snapshots (`moments.py`), and how they end.
+"""Transactions across replication groups: their snapshots (`consistent_snapshots.py`), and how they end.
 
-The metadata group takes part in a commit like any other group (`ending.py`, `connections/home.py`).
+The metadata group takes part in a commit like any other group (`transaction_control.py`, `connections/home.py`).
 """

@@ -2,7 +2,7 @@
 
 Each is an ordinary statement on the child, so that its rows may move, its own keys are kept and its triggers fire.
 Promises: if the rows are few, they alone are locked.
-Leaves to others: the locks that keep new such rows away, which the caller holds (`keeping.py`).
+Leaves to others: the locks that keep new such rows away, which the caller holds (`enforcement.py`).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from ....constraints.kept import FEW, Link, Value, shard_key_of
 from ....lazy import dataclass
 from ....sql.statement import Statement
 from ....types import Parameters, quote_identifier
-from ..pinned import MOST_KEYS
+from ..pinned_keys import MOST_KEYS
 from ..write_target import WriteTarget
 
 _OLD = '"duckraft referred"'

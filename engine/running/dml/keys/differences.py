@@ -3,7 +3,7 @@
 DuckDB tells neither. Inserted rows are known by their numbers; for any other change the values of the rows that it has
 locked are read before it and behind it. Each shard counts by itself: a row that has moved has gone, and come.
 Promises: a value that stays where it is, as in an UPDATE that sets what was there, is not told.
-Leaves to others: what follows from it (`keeping.py`).
+Leaves to others: what follows from it (`enforcement.py`).
 """
 
 from __future__ import annotations

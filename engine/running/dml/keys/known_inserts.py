@@ -1,6 +1,6 @@
-"""The keys of an INSERT of one row whose shape is known: they are checked before it runs, and it takes the short road.
+"""The keys of a one-row INSERT of a known shape: they are checked before it runs, so that it can take the fast path.
 
-Promises: a row is let through only if it breaks no key. Any other takes the road of all changes, which tells why not.
+Promises: a row is let through only if it breaks no key. Any other takes the path of all changes, which tells why not.
 Leaves to others: the shape (`shapes.py`), the row itself (`small_writes.py`).
 """
 
@@ -16,8 +16,8 @@ from ....planner.comparison import Constant
 from ....types import Parameters
 from ...context import Context
 from ..write_target import WriteTarget
-from .given import Given, ListedRows
-from .locking import lock_with_parents
+from .listed_keys import Given, ListedRows
+from .lock_scope import lock_with_parents
 
 
 @dataclass(frozen=True, slots=True)

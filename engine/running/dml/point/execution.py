@@ -31,10 +31,10 @@ from ....transactions.write_set import UNKNOWN, WriteSet
 from ....types import Parameters, Row
 from ...context import Context
 from ...reading.memory import limit_bytes
-from ..dealt import MOST_ROWS, Turns
 from ..drawn_values import keys_drawn
-from ..pinned import MOST_KEYS
+from ..pinned_keys import MOST_KEYS
 from ..returning import wants_exact
+from ..round_robin import MOST_ROWS, Turns
 from ..shapes import WriteShapes
 from ..write_target import WriteTarget
 from .compiler import PointPlan

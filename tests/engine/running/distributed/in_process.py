@@ -14,7 +14,7 @@ from duckraft.engine.results.offered import fetched
 from duckraft.engine.results.opening import exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
-from duckraft.engine.running.distributed.queries.offering import offer
+from duckraft.engine.running.distributed.queries.shuffle_source import offer
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN
 

@@ -7,7 +7,7 @@ from decimal import Decimal
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.running.dml.dealt import MOST_ROWS
+from duckraft.engine.running.dml.round_robin import MOST_ROWS
 from duckraft.engine.running.dml.targets import WriteTarget, WriteTargets
 from duckraft.engine.session import Session
 from duckraft.engine.sql.statement import Statement

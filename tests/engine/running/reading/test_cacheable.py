@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.binder import CONSISTENT
-from duckraft.engine.running.dml.unsteady import calls_unsteady_function
+from duckraft.engine.running.dml.volatility import calls_unsteady_function
 from duckraft.engine.running.reading.cacheable import Reads, reads_of
 from duckraft.engine.sql.determinism import STEADY_FUNCTIONS
 

@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.running.distributed.connections import asking
-from duckraft.engine.running.distributed.transactions import committing
+from duckraft.engine.running.distributed.connections import step_requests
+from duckraft.engine.running.distributed.transactions import two_phase_commit
 from duckraft.proxy.node.groups import settling
 from tests.engine.gateway.support import rows
 from tests.engine.running.distributed.bank import bank, transfer
@@ -20,11 +20,11 @@ def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest
         raise OperationalError("there is no primary", sqlstate="57P03")
 
     monkeypatch.setattr(settling, "INTERVAL_S", 0.01)
-    monkeypatch.setattr(settling, "settle_group", partial(committing.settle_group, older_than_s=0))
+    monkeypatch.setattr(settling, "settle_group", partial(two_phase_commit.settle_group, older_than_s=0))
     with bank() as home:
         session = home.session()
         with monkeypatch.context() as patched:
-            patched.setattr(asking, "_end", is_away)
+            patched.setattr(step_requests, "_end", is_away)
             transfer(session, "till", "e")
         assert "is not yet visible" in session.take_notices()[0].message
         assert rows(session, "SELECT cash FROM till") == [(100,)]

@@ -12,7 +12,7 @@ import pytest
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.running.distributed.connections import replicas
-from duckraft.engine.running.distributed.transactions import moments
+from duckraft.engine.running.distributed.transactions import consistent_snapshots
 from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.running.distributed.in_process import InProcess
 
@@ -157,7 +157,9 @@ def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
 
 
 def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypatch) -> None:
-    monkeypatch.setattr(moments, "time", SimpleNamespace(monotonic=itertools.count(0, 1.5).__next__))
+    monkeypatch.setattr(
+        consistent_snapshots, "time", SimpleNamespace(monotonic=itertools.count(0, 1.5).__next__)
+    )
     assert session.execute(SUM).fetchall() == [(4500,)]
     held = [int(sql.split()[-2]) for _, sql in watched.sent if sql.startswith("HOLD") and "COMMITS" in sql]
     assert held == [3000, 4000, 4000, 0, 0, 0]

@@ -16,7 +16,7 @@ from duckraft.engine.groups.steps import HOME
 from duckraft.engine.running.distributed.connections.sessions import GroupSessions, sessions_of
 from duckraft.engine.running.distributed.definitions import schema_changes
 from duckraft.engine.running.distributed.definitions.schema_changes import finish
-from duckraft.engine.running.distributed.transactions.committing import settle_group
+from duckraft.engine.running.distributed.transactions.two_phase_commit import settle_group
 from duckraft.engine.session import Session
 
 pytestmark = pytest.mark.slow

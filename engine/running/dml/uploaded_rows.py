@@ -1,0 +1,28 @@
+"""Rows that a client has uploaded, as a table that one statement reads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from ...results.result import Result
+from ...results.row_source import BATCH_ROWS
+from ...storage.arriving import arriving
+from ...storage.rows import HANDED_IN
+from ..context import Context
+from .temporary import keep_up
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+
+def handed_in(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result]) -> Result:
+    """What `run` returns, while there are `rows` to read, once, as the table HANDED_IN. Raises errors.Error."""
+    keep_up(context)  # Before these rows are there, which DuckDB lists as a temporary view.
+    with arriving(context.connections.gateway, HANDED_IN, rows.schema, rows):
+        result = run()
+        if not result.keep(BATCH_ROWS):  # A query reads them for as long as its own rows come.
+            result.move(context.gateway.scratch.path)
+        result.check()
+        result.runs_again = False
+        return result
