@@ -29,7 +29,7 @@ from ..forking import stays_here
 from ..gateway.gateway import Gateway
 from ..gateway.merged_logs import MergedLogs
 from ..lazy import dataclass
-from ..replication.journal import not_primary
+from ..replication.failures import not_primary
 from ..replication.shard_log import ClusterLog
 from ..storage import interruption
 from ..storage.interruption import CancellableLock

@@ -29,6 +29,7 @@ from ..storage import interruption
 from ..storage.log_clock import LogClock
 from .acknowledging import Acknowledging
 from .barriers import Barriers
+from .failures import BaseBackupNeededError, not_primary
 from .pacing import Pacing
 from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of, time_of
 from .ticket import Ticket
@@ -49,17 +50,6 @@ _COUNTED = 10_000
 """How many entries are looked at to tell how much a replica lacks, ten times a second."""
 SETTINGS = Settings(trailing_entries=50_000, trailing_bytes_max=64 << 20)
 """A node that starts again, or was cut off for a minute, should not need a copy of the whole database."""
-
-
-class NotPrimaryError(OperationalError):
-    """This node is not the primary, or not any longer. Nothing was changed; the primary takes the same statement."""
-
-    sqlstate = "57P03"
-    retryable = True
-
-
-class BaseBackupNeededError(OperationalError):
-    """The files of this node cannot follow the log any more: another node has to send its own."""
 
 
 class Journal:
@@ -595,11 +585,3 @@ class Journal:
             self._progress.notify_all()
             self._stir()
         self.barriers.ended()
-
-
-def not_primary(why: str) -> NotPrimaryError:
-    """The error for a change that this node cannot make."""
-    return NotPrimaryError(
-        f"this node is not the primary: {why}",
-        hint="Nothing was changed. Retry the statement, which will be forwarded to the primary. See SHOW PRIMARY.",
-    )

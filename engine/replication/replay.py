@@ -26,7 +26,8 @@ from ..storage import duck, settings, shard
 from ..storage.operations import Operation, apply, joined, of_commit
 from ..transactions.expression_indexes import ExpressionIndex
 from ..transactions.store import ShardStore
-from .journal import BaseBackupNeededError, Journal
+from .failures import BaseBackupNeededError
+from .journal import Journal
 from .records import Change, Kind, Record, unreadable
 from .shard_log import ClusterLog
 

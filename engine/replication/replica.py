@@ -29,8 +29,9 @@ from ..storage.directory import DataDirectory
 from ..threads import start_thread
 from .catalog_store import ClusterCatalogStore
 from .checksum_runs import ChecksumRuns
+from .failures import BaseBackupNeededError
 from .following import follow, hide_callable
-from .journal import BaseBackupNeededError, Journal
+from .journal import Journal
 from .records import Record
 from .replay import Replay
 from .shard_log import ClusterLog

@@ -36,6 +36,7 @@ DEFAULT_PORT = 5433
 POSTGRES_SCHEMES = ("postgresql://", "postgres://")
 SSL_MODES = ("disable", "prefer", "require", "verify-ca", "verify-full")
 
+_AROUND_HOSTS = re.compile(r"\A((?:[^/?#]*//(?:[^/?#]*@)?)?)([^/?#]*)(.*)", re.DOTALL)
 _FIELD = re.compile(r"((?:[^:\\]|\\.)*)(?::|$)")
 
 
@@ -68,10 +69,10 @@ class Target:
     def parse(cls, url: str) -> Target:
         """The target of a URL. Raises ProgrammingError (22023)."""
         try:
-            parts = urlsplit(url)
-            login, at, places = parts.netloc.rpartition("@")
+            # `urlsplit` takes one host only: it refuses an IPv6 address beside others.
+            start, places, end = _AROUND_HOSTS.split(url)[1:4]
             first, *others = places.split(",")
-            parts = parts._replace(netloc=f"{login}{at}{first}")
+            parts = urlsplit(start + first + end)
             behind = 0 if url.startswith(SCHEME) else 1
             port = _port(parts.port, behind)
             further = tuple(_host_and_port(other, behind) for other in others)

@@ -22,7 +22,8 @@ from duckraft.engine.raft.disk_log import DiskLog
 from duckraft.engine.raft.membership import Change, ChangeKind, Membership
 from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import base_backup
-from duckraft.engine.replication.journal import SETTINGS, BaseBackupNeededError, Journal, not_primary
+from duckraft.engine.replication.failures import BaseBackupNeededError, not_primary
+from duckraft.engine.replication.journal import SETTINGS, Journal
 from duckraft.engine.replication.replica import Replica
 from duckraft.engine.storage.directory import JOURNAL_NAME
 

@@ -18,7 +18,7 @@ from functools import partial
 from duckraft.engine.coordination.configuration import ClusterConfiguration
 from duckraft.engine.coordination.groups import GroupRecords
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.replication.journal import BaseBackupNeededError
+from duckraft.engine.replication.failures import BaseBackupNeededError
 
 from ..address import Address
 from ..server import Server

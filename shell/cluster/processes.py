@@ -96,7 +96,7 @@ def check_system() -> None:
     """Raise NotSupportedError where processes cannot be known again."""
     if not hasattr(os, "pidfd_open") or not Path("/proc/self/stat").exists():
         raise NotSupportedError(
-            "`duckraft cluster` requires Linux",
+            "`duckraft cluster` requires Linux, and a Python that has os.pidfd_open",
             hint="Run `duckraft start` for each node in a separate terminal.",
         )
 

@@ -22,7 +22,7 @@ from duckraft.engine.catalog.archiving import ArchiveSettings
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.replication.journal import not_primary
+from duckraft.engine.replication.failures import not_primary
 from duckraft.engine.storage import interruption
 
 from ..carried_time import CLOCK

@@ -14,7 +14,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.raft.membership import Change, ChangeKind
 from duckraft.engine.raft.state import Reason, Refused
 from duckraft.engine.replication import journal, records, replica
-from duckraft.engine.replication.journal import NotPrimaryError
+from duckraft.engine.replication.failures import NotPrimaryError
 from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.running.resharding.tasks import next_epoch
 

@@ -14,6 +14,7 @@ import pytest
 
 from duckraft.engine.errors import Error
 from duckraft.engine.replication import journal
+from duckraft.engine.replication.failures import NotPrimaryError
 from duckraft.engine.session import Session
 
 from .in_process import Members, others, wait_for
@@ -103,7 +104,7 @@ def test_a_commit_that_stalls_across_a_reelection_is_refused(
     wait_for(lambda: primary.replica.is_primary)
     other.caught_up()
     assert [one.run("SELECT count(*) FROM t") for one in (primary, other)] == [[(0,)], [(0,)]]
-    assert isinstance(insert.exception(), journal.NotPrimaryError)
+    assert isinstance(insert.exception(), NotPrimaryError)
 
 
 def test_counters_agree_with_the_marks_of_what_was_committed(

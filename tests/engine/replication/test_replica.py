@@ -19,7 +19,7 @@ from duckraft.engine.errors import (
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.replication import replica
 from duckraft.engine.replication.base_backup import fetch, send
-from duckraft.engine.replication.journal import BaseBackupNeededError, NotPrimaryError
+from duckraft.engine.replication.failures import BaseBackupNeededError, NotPrimaryError
 from duckraft.engine.running.defining.shard_changes import redo
 
 from .in_process import CLUSTER, Members, others, wait_for
