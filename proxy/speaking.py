@@ -58,7 +58,7 @@ class Speaking(Generic[M]):
             messages.append(Fatal(error))
         return messages
 
-    def answer_at_once(self, data: bytes) -> bytes | None:  # noqa: ARG002  (for those who answer some)
+    def answer_at_once(self, _data: bytes, /) -> bytes | None:
         """Do what these bytes ask for, if that needs no wait, and give the answer; else do nothing, and give None.
 
         Called in the event loop or a worker, while nothing else is under way.
