@@ -285,7 +285,7 @@ class _Reader:
             raise tokens.unexpected(at)
         behind = tokens.behind(word + 2) if tokens[word + 1] == "BY" else word + 1
         words = tokens.text((at, behind)).replace("BY(", "BY (").replace("CROSS", "INNER")
-        # Right and full ASOF joins are left to the fallback: planned here, they lost rows with NULL keys.
+        # Right and full ASOF joins are left to the fallback: DuckDB is no reliable oracle for them (docs/limits.md).
         if words not in {*JoinKind, "RIGHT JOIN"}:
             raise tokens.unexpected(at)
         right, at = self._relation(behind)

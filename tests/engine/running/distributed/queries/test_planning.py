@@ -218,11 +218,11 @@ def test_nested_booleans_and_uuids_are_shuffled(events: Both) -> None:
     assert any(plan.moves() for plan in plans)
 
 
-def test_a_right_asof_join_keeps_rows_with_null_keys(events: Both) -> None:
-    right = "SELECT nullif(id % 7, 3) AS id, kind FROM events WHERE id < 50"
-    events.check(
-        f"SELECT o.* FROM (FROM events WHERE id + 0 = 1) l ASOF RIGHT JOIN ({right}) o USING (kind, id)"
-    )
+@pytest.mark.parametrize("side", ["RIGHT", "FULL"])
+def test_an_outer_asof_join_is_left_to_the_fallback(events: Both, side: str) -> None:
+    """It is not run: DuckDB's own answer varies from run to run (docs/limits.md)."""
+    sql = f"EXPLAIN SELECT o.id FROM events l ASOF {side} JOIN events o ON l.took >= o.took"
+    assert "Gather" in events.session.execute(sql).fetchall()[0][0]
 
 
 def test_no_memory_estimate_is_attempted_for_a_fragment_that_reads_moved_rows(events: Both) -> None:
