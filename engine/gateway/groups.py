@@ -59,6 +59,17 @@ class GroupSession(PrimarySession, Protocol):
         """Run a statement that reads a part of each offer as `storage.rows.HANDED_IN`. Raises errors.Error."""
         ...
 
+    def begin_load(self, sql: str, parameters: Parameters) -> None:
+        """Start a statement that reads the rows handed in so far, and all that follow. Raises errors.Error.
+
+        Handing in None, or any statement, aborts it.
+        """
+        ...
+
+    def end_load(self) -> int:
+        """All rows were handed in. Returns how many the statement has written, or raises its errors.Error."""
+        ...
+
     def release(self) -> str:
         """Allow another connection to `adopt` this session while this one is open; the secret for that."""
         ...

@@ -116,6 +116,9 @@ class Participant(Protocol):
     def loader(self, write: Write, chunk_bytes: int) -> Loader:
         """Prepare a bulk load, which returns no rows. chunk_bytes: how much each shard may buffer."""
 
+    def placement(self, table: Table) -> str | None:
+        """Inside `writing`: the column that a load may add to its rows (`placed_rows.py`); None for local shards."""
+
     def with_rowid(self, table: Table, shard: int) -> str:
         """For the text of a `Write`: a relation with the rows of the shard, whose `rowid` is their ROW."""
 

@@ -173,6 +173,9 @@ class LocalParticipant:
             return without_time(found)
         return found
 
+    def placement(self, table: Table) -> None:
+        del table
+
     def with_rowid(self, table: Table, shard: int) -> str:
         return shard_table(table, shard)
 

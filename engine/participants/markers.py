@@ -14,6 +14,9 @@ REQUEST = "CALL duckraft_participant(?)"
 HANDOVER = "CALL duckraft_handover(?)"
 """Makes the metadata group's primary the coordinator of the sender's transaction."""
 
+HAS_WAITERS = "CALL duckraft_has_waiters()"
+"""Whether anybody in a group waits for a lock. It is answered at once, whatever is locked or fenced."""
+
 NUMBERED = '"duckraft with rowid"'
 """As a table function of a table's name: its rows, with `rowid` as their last column."""
 

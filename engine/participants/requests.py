@@ -26,6 +26,7 @@ from ..transactions.locks import Mode
 from ..types import Column, Parameters, Row
 from .interface import Mark, Scan, Scans, ValueWait
 from .local import LocalParticipant
+from .placed_rows import placement_sql
 
 if TYPE_CHECKING:
     from ..catalog.model import Table
@@ -97,6 +98,9 @@ class _Part:
             texts = [one.text for one in constraints_of(connection, table)] if table.constraint_names else []
         columns = [(one.name, one.type) for one in table.columns]
         return columns, table.primary_key, list(zip(table.constraint_names, texts, strict=False))
+
+    def placement(self) -> str:
+        return placement_sql(self._table)
 
     def mark(self) -> Mark:
         return tuple(mark for (mark,) in self._local.marks(self._table, self._shards).values())

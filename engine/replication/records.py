@@ -68,7 +68,7 @@ def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
     pieces = [record.data]
     for shard, operations in (record.operations or {}).items():
         pieces += (_SHARD.pack(shard, len(operations)), operations)
-    body = b"".join(pieces)
+    body = memoryview(b"".join(pieces))
     at = 0
     while len(body) - at > PART_BYTES:
         yield _HEAD.pack(Kind.PART, len(name)) + name + body[at : at + PART_BYTES]

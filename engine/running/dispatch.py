@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from ..errors import Error, IntegrityError, OperationalError, ProgrammingError
 from ..gateway.own_settings import as_written, reading_own
 from ..monitoring.recorder import recording
-from ..participants.markers import HANDOVER, REQUEST, is_coordinator
+from ..participants.markers import HANDOVER, HAS_WAITERS, REQUEST, is_coordinator
 from ..results.result import Result
 from ..sql import nesting
 from ..sql.classify import StatementKind
@@ -23,7 +23,7 @@ from ..storage import duck, interruption
 from ..storage.rows import HANDED_IN
 from ..system_tables.filling import system_tables_in
 from ..system_tables.protection import check_target
-from ..types import Parameters
+from ..types import Column, Parameters
 from . import administering, explaining, fencing, local, locks, settings, switches, truncating, uncommitted
 from .configuring import dependencies, on_commit, paths
 from .context import Context
@@ -164,6 +164,9 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         if has_locking_subquery(statement):
             return run_locking_subquery(context, statement, parameters)
     if context.client.node:
+        if statement.written == HAS_WAITERS:
+            waits = context.gateway.transactions.locks.has_waiters
+            return Result([Column("has_waiters", "BOOLEAN")], "SELECT", rows=[(waits,)], rowcount=1)
         statement = fragments.recognized(context, statement)
     outer = context.begun
     try:

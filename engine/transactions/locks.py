@@ -285,6 +285,11 @@ class LockTable:
         """What the session of an owner waits for."""
         return list(self._waiting.get(self._sessions.get(owner, owner), ()))
 
+    @property
+    def has_waiters(self) -> bool:
+        """Whether any request is waiting."""
+        return bool(self._waiting)
+
     def is_waiting(self, request: Request) -> bool:
         """Whether it is still in its queue."""
         return request in self._waiting.get(request.session, ())

@@ -170,6 +170,11 @@ class Locks:
                 self._refuse(request, error)
         return enlisted or bool(waits)
 
+    @property
+    def has_waiters(self) -> bool:
+        """Whether any request is waiting."""
+        return self._table.has_waiters
+
     def snapshot(self) -> list[LockInfo]:
         """Every lock that is held or waited for."""
         with self._mutex:

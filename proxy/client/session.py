@@ -43,6 +43,8 @@ from .wire import Wire
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from duckraft.engine.storage.rows import Piece
+
 _NOTICES_MAX = 100
 """So many are kept for a user who does not ask for them."""
 
@@ -394,10 +396,10 @@ class RemoteSession:
             raise error_of(told)
         return reply
 
-    def _send(self, line: bytes) -> None:
+    def _send(self, line: bytes, *more: Piece) -> None:
         """Send a line or a frame. Raises errors.Error."""
         try:
-            self._wire.send(line)
+            self._wire.send(line, *more)
         except OperationalError:
             # What the server said before it hung up tells more.
             try:

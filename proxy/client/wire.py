@@ -15,6 +15,7 @@ import time
 from collections import deque
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.forking import stays_here
@@ -23,9 +24,14 @@ from ..lines.framing import Frame, Splitter
 from ..tls import client_context
 from .target import Target, check_private
 
+if TYPE_CHECKING:
+    from duckraft.engine.storage.rows import Piece
+
 _READ_BYTES = 1 << 18
 _AFTER_FRAME_BYTES = 1 << 12
 """Another frame is likely to follow, and what is read together with its header must be copied."""
+_MOST_PIECES = 1024
+"""IOV_MAX."""
 _KEEPALIVE_IDLE_S = 60
 _HUNG_UP = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
 """Without the last, which only Linux has, a server that has hung up is noticed when it is sent something."""
@@ -98,20 +104,21 @@ class Wire:
             raise _lost(error) from None
         self.is_encrypted = True
 
-    def send(self, data: bytes) -> None:
-        """Send whole lines or frames. Any thread may call it. Raises OperationalError (08006)."""
+    def send(self, data: bytes, *more: Piece) -> None:
+        """Send whole lines or frames. Any thread may call it. Raises OperationalError (08006).
+
+        more: follows `data` with nothing in between, without being copied.
+        """
         with self._sending:
-            data, self._unsent = self._unsent + data, b""
-            view = memoryview(data)
+            left = [memoryview(self._unsent + data), *map(memoryview, more)]
             try:
-                while view:
-                    sent = self._send_some(view)
-                    if sent:
-                        view = view[sent:]
+                while left:
+                    if sent := self._send_some(left):
+                        left = _after(left, sent)
                     else:
                         self._wait(select.POLLOUT)
             finally:
-                self._unsent = bytes(view)  # After Ctrl-C the next line must not begin inside of this one.
+                self._unsent = b"".join(left)  # After Ctrl-C the next line must not begin inside of this one.
 
     def try_send(self, data: bytes) -> bool:
         """Send a short line if that is possible without waiting. Returns whether it is on its way."""
@@ -120,7 +127,7 @@ class Wire:
         try:
             if self._unsent:
                 return False
-            sent = self._send_some(memoryview(data))
+            sent = self._send_some([memoryview(data)])
             self._unsent = data[sent:] if sent else b""
             return sent > 0
         except OperationalError:
@@ -153,11 +160,13 @@ class Wire:
             self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
 
-    def _send_some(self, data: memoryview) -> int:
+    def _send_some(self, pieces: list[memoryview]) -> int:
         """How many bytes could be sent; 0 if the socket must be waited for."""
         with self._use:
             try:
-                return self._socket.send(data)
+                if len(pieces) == 1 or isinstance(self._socket, ssl.SSLSocket):
+                    return self._socket.send(pieces[0])
+                return self._socket.sendmsg(pieces[:_MOST_PIECES])
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
                 return 0
             except (OSError, ValueError) as error:
@@ -209,6 +218,15 @@ class Wire:
                 sqlstate="08001",
                 hint="Check that this is the line protocol port.",
             )
+
+
+def _after(pieces: list[memoryview], sent: int) -> list[memoryview]:
+    """What is left after so many bytes. Its first piece is not empty."""
+    for at, piece in enumerate(pieces):
+        if sent < len(piece):
+            return [piece[sent:], *pieces[at + 1 :]]
+        sent -= len(piece)
+    return []
 
 
 def _tls(target: Target) -> ssl.SSLContext:

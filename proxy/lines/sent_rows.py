@@ -17,7 +17,6 @@ from duckraft.engine.errors import DataError, Error
 from duckraft.engine.storage.directory import file_error
 from duckraft.engine.storage.rows import unpacked
 
-from .checking import checked_schema
 from .framing import Frame
 
 _IN_MEMORY_BYTES = 8 << 20
@@ -63,7 +62,12 @@ class SentRows:
         self._file.close()
 
     def _keep(self, stream: bytes | Frame) -> None:
-        schema = _schema_of(stream) if self._is_trusted else checked_schema(stream)
+        if self._is_trusted:
+            schema = _schema_of(stream)
+        else:
+            from .checking import checked_schema  # Late: Arrow's compute functions take 0.2 s to import.
+
+            schema = checked_schema(stream)
         if self._schema is None:
             self._schema = schema
         elif not schema.equals(self._schema):

@@ -13,6 +13,7 @@ from __future__ import annotations
 import socket
 
 from duckraft.engine.storage.log_clock import LogClock
+from duckraft.engine.storage.rows import Piece
 
 from ..client.target import Target
 from ..client.wire import Wire
@@ -56,9 +57,9 @@ class CarryingWire(Wire):
         super().__init__(target, connected)
         self._carrier = Carrier(clock)
 
-    def send(self, data: bytes) -> None:
+    def send(self, data: bytes, *more: Piece) -> None:
         """As `Wire.send`."""
-        super().send(self._carrier.before(data))
+        super().send(self._carrier.before(data), *more)
 
     def receive(self) -> bytes | Frame:
         """As `Wire.receive`."""

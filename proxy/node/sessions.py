@@ -6,7 +6,7 @@
 
 Promises: the session works for the same client, who has logged in once; its user's rights are looked at there as here.
 A node trusts the others in that, which have proved that they belong to the cluster. Rows that a statement there reads
-go ahead of it, as fast as the other node can keep them, or are fetched from third ones (`exchange.py`).
+go ahead of it, are streamed into it (`LoadStream`), or are fetched from third nodes (`exchange.py`).
 Leaves to others: what is sent there (`duckraft.engine.running`), the connections (`links`).
 """
 
@@ -31,11 +31,12 @@ from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
+from duckraft.engine.running.distributed.connections.load_stream import LoadStream
 from duckraft.engine.running.forwarding.at_primary import transaction_lost
 from duckraft.engine.running.holding import refusal
 from duckraft.engine.session import Session
 from duckraft.engine.sql.statement import Statement
-from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces
+from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces, unpacked
 from duckraft.engine.types import Column, Parameters, Row
 
 from ..client.session import RemoteSession
@@ -43,6 +44,7 @@ from ..client.target import Target
 from ..client.wire import Wire
 from ..lines import requests
 from ..lines.connection import LinesConnection, Message, wishes_of
+from ..lines.framing import Frame, frame_header
 from ..lines.states import State
 from ..server import Server
 from .carried_time import Carrier, CarryingWire
@@ -191,7 +193,10 @@ class NodeSession(RemoteSession):
         # LZ4 costs more than it saves in a frame, unless a single huge value would not fit otherwise.
         compresses = rows is not None and (not frames or rows.nbytes > _LINE_BYTES_MAX // 2)
         stream = [] if rows is None else stream_pieces([rows], compresses=compresses)
-        self._send(requests.rows_request(stream, frames=frames))
+        if frames:
+            self._send(frame_header(stream), *stream)
+        else:
+            self._send(requests.rows_request(stream, frames=False))
 
     def offer(self, sql: str, parameters: Parameters, *, is_dealt: bool) -> Offer:
         """Run a query there, whose rows other nodes can fetch then. Raises errors.Error."""
@@ -203,6 +208,14 @@ class NodeSession(RemoteSession):
         """Run a statement there that reads a part of each offer as the table HANDED_IN. Raises errors.Error."""
         named = [{"place": offer.place, "name": offer.name} for offer in offers]
         self._exchanging({"take": named, "part": part}, sql, None)
+
+    def begin_load(self, sql: str, parameters: Parameters) -> None:
+        """Start a statement there that reads the rows handed in so far, and all that follow. Raises errors.Error."""
+        self._exchanging({"load": "begin"}, sql, parameters)
+
+    def end_load(self) -> int:
+        """All rows were handed in. Returns how many the statement has written, or raises its errors.Error."""
+        return int(self._exchanging({"load": "end"}, "SELECT 1", None)[0][0])
 
     def release(self) -> str:
         """Allow another connection to adopt the session there; the secret for that. Raises errors.Error."""
@@ -255,6 +268,7 @@ class NodeConnection(LinesConnection):
         """The name of the rows that it offers to other nodes."""
         self._released = ""
         """The secret under which its session waits for another connection."""
+        self._load: LoadStream | None = None
         self._state = State.READY
         self.is_heard_first = False
         self._reader = requests.Reader(_LINE_BYTES_MAX, self._read)
@@ -282,11 +296,17 @@ class NodeConnection(LinesConnection):
     def handle(self, message: Message) -> None:
         """One request. Raises ConnectionLost."""
         super().handle(message)
-        if self._offer and not self.in_transaction:
+        if self._offer and self._load is None and not self.in_transaction:
             self._withdraw()
 
     def execute(self, sql: str, request: requests.Statements) -> Result:
         """Run one statement of a request, over the rows that came ahead if it reads them. Raises errors.Error."""
+        if request.exchange == {"load": "end"}:
+            return self._end_load()
+        if self._load is not None:
+            self._forget_rows()
+        if request.exchange == {"load": "begin"}:
+            return self._begin_load(sql, request.parameters)
         if request.exchange is not None:
             return self._exchanging(sql, request.parameters, request.exchange)
         if self._sent is None or HANDED_IN not in sql:
@@ -296,6 +316,37 @@ class NodeConnection(LinesConnection):
             return super().execute(sql, request)
         finally:
             self._forget_rows()
+
+    def _begin_load(self, sql: str, parameters: Parameters) -> Result:
+        if self._sent is None:
+            raise transaction_lost()
+        session = self.session
+        fencing.check(session.context, Statement(sql))
+        self._load = LoadStream(
+            session.context, partial(session.execute, sql, parameters), self._sent.reader()
+        )
+        return Result((), "LOAD")
+
+    def _end_load(self) -> Result:
+        if self._load is None:
+            raise transaction_lost()
+        try:
+            return Result([Column("rows", "BIGINT")], "LOAD", rows=[(self._load.finish(),)])
+        finally:
+            self._forget_rows()
+
+    def _keep(self, data: bytes | Frame) -> None:
+        if self._load is None or not data:
+            super()._keep(data)
+            return
+        for batch in unpacked(data):
+            self._load.put(batch)
+
+    def _forget_rows(self) -> None:
+        load, self._load = self._load, None
+        if load is not None:
+            load.abort()
+        super()._forget_rows()
 
     def _after_statements(self) -> None:
         """Rows wait for the statement that reads them: others may have to prepare for it."""

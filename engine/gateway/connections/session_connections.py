@@ -24,6 +24,8 @@ from ..user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
 
 if TYPE_CHECKING:
+    import pyarrow as pa
+
     from ...participants.interface import Remote
 
 PROFILING = "duckraft_profiling"
@@ -71,6 +73,8 @@ class SessionConnections:
         """As `run_returning` takes it, for the change that runs."""
         self.remote: Remote | None = None
         """The participant for distributed tables, in a database that has replication groups."""
+        self.coordinators_rows: pa.RecordBatchReader | None = None
+        """In a replication group: the rows that the running statement reads as `storage.rows.HANDED_IN`."""
         self.prefers_reference = False
         """Whether tables that are made without a word about sharding are reference tables."""
 

@@ -31,6 +31,7 @@ from ..local import is_full_checkpoint
 from ..reading.row_numbers import with_rowids
 from ..switches import MovedError
 from ..transactions import own_transaction
+from .connections.fan_out import at_once
 from .connections.home import is_primary
 from .connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
 from .connections.stale_plans import MovedPlanError, OutdatedPlanError
@@ -76,7 +77,8 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
 def _checkpoint_groups(context: Context) -> None:
     """Checkpoint the primary of each group. No commit depends on it, so an unreachable group is only a warning."""
     sessions = sessions_of(context)
-    for group in groups_of(context):
+
+    def checkpoint(group: str) -> None:
         try:
             sessions.execute(group, "CHECKPOINT", is_harmless=True).close()
         except Error as error:
@@ -84,6 +86,8 @@ def _checkpoint_groups(context: Context) -> None:
                 raise
             message = f'skipped the checkpoint of replication group "{group}", which is unreachable'
             context.notices.append(Notice(message, "01000", detail=error.message, severity="WARNING"))
+
+    at_once(checkpoint, groups_of(context))
 
 
 def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:

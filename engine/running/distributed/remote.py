@@ -9,13 +9,11 @@ Leaves to others: the commit (`transactions/two_phase_commit.py`), queries (`que
 from __future__ import annotations
 
 import itertools
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import astuple
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from ...errors import Error
 from ...gateway.composed import Composed, at_position, in_statement
 from ...gateway.connections.carrying import BATCH_ROWS, make_like
 from ...gateway.connections.transport import arrived, leaving
@@ -23,6 +21,7 @@ from ...monitoring.recorder import CHANGE, work
 from ...participants.instants import with_values
 from ...participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
 from ...participants.markers import LOCKED, NUMBERED, REQUEST
+from ...participants.placed_rows import placement_sql
 from ...participants.requests import decoded, encoded
 from ...planner.row_numbers import group_and_rowid
 from ...results.lossless import lossless
@@ -35,9 +34,9 @@ from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...storage.arriving import arriving
 from ...storage.returning import Kept, run_returning
-from ...storage.rows import HANDED_IN, ROWS_NAME, parts, without_views
+from ...storage.rows import HANDED_IN, ROWS_NAME
 from ...types import Column, Parameters, Row, quote_identifier
-from .connections.fan_out import at_once
+from .connections import loads
 from .connections.sessions import GroupSessions, sessions_of
 from .names.named_tables import called_macro, calls_sequence
 from .names.own_types import written_out
@@ -165,15 +164,18 @@ class RemoteParticipant:
             self._enter(group)
         if query is not None:
             rows = f"SELECT {leaving(write.columns)} FROM ({query})"
-            self._send(groups, duck.arrow_stream(self._context.connections.gateway, rows, None, BATCH_ROWS))
-        results = [self._write(write, shard, group, has_rows=query is not None) for group in groups]
+            batches = duck.arrow_stream(self._context.connections.gateway, rows, None, BATCH_ROWS)
+            loads.send_ahead(self._sessions, groups, batches)
+        sql = self._sql(write, shard, has_rows=query is not None)
+        parameters, returning = parameters_in(sql, write.parameters), bool(write.returning)
+        with at_position(None):
+            results = [self._run(group, sql, parameters, returning=returning) for group in groups]
         return results[0]
 
     def loader(self, write: Write, chunk_bytes: int) -> Loader:
-        del chunk_bytes  # Rows are sent as they come, and wait on the group's disk.
+        del chunk_bytes  # Rows are sent as they come.
         self._lock_targets()
-        locked = [group for rows in self._targets for group, _ in _keys_by_group(rows)]
-        for group in locked or write.table.groups:
+        for group in self._loaded_groups(write.table):
             self._enter(group)
             self._sessions.open(group)  # Now, since passing on the settings may need the gateway connection.
 
@@ -181,35 +183,30 @@ class RemoteParticipant:
             groups = _copies(write.table, shard)
             for group in groups:
                 self._enter(group)
-            self._send(groups, batches)
-            return at_once(partial(self._write, write, shard, has_rows=True), groups)[0].rowcount
+            sql = written_out(self._context.gateway, self._sql(write, shard, has_rows=True))
+            with at_position(None):
+                count = loads.load(self._sessions, groups, sql, parameters_in(sql, write.parameters), batches)
+            for group in groups if count else ():
+                self._sessions.note_write(group)
+            return count
 
         return load
 
-    def _send(self, groups: Sequence[str], batches: Iterable[pa.RecordBatch]) -> None:
-        """Send rows ahead of the statement that reads them."""
-        sessions = [self._sessions.open(group) for group in groups]
-        try:
-            for part in itertools.chain(
-                [None], (part for one in batches for part in parts(without_views(one)))
-            ):
-                for session in sessions:
-                    session.hand_in(part)
-        except BaseException:
-            for session in sessions:
-                with suppress(Error):
-                    session.hand_in(None)
-            raise
+    def placement(self, table: Table) -> str:
+        if not table.shard_key:
+            return placement_sql(table)
+        return str(self._call(self._loaded_groups(table)[0], "placement", table))
 
-    def _write(self, write: Write, shard: int, group: str, *, has_rows: bool) -> Result:
+    def _loaded_groups(self, table: Table) -> Sequence[str]:
+        locked = [group for rows in self._targets for group, _ in _keys_by_group(rows)]
+        return [group for group in locked if group in table.groups] or table.groups
+
+    def _sql(self, write: Write, shard: int, *, has_rows: bool) -> str:
         rows = f"(SELECT {arrived(write.columns, {})} FROM {quote_identifier(HANDED_IN)})"
         sql = f"{write.sql(shard, rows if has_rows else write.no_rows)}\n{write.returning}"
         if write.table.shard_key and any(one.keys is not None for one in self._targets):
-            sql = _marked(sql)  # From this text the group could only lock the whole table.
-        with at_position(None):
-            return self._run(
-                group, sql, parameters_in(sql, write.parameters), returning=bool(write.returning)
-            )
+            return _marked(sql)  # From this text the group could only lock the whole table.
+        return sql
 
     def _run(self, group: str, sql: str, parameters: Parameters, *, returning: bool) -> Result:
         """Run DML in a group. Its rows come back as those of a local shard would."""

@@ -13,6 +13,7 @@ from ...catalog.model import Table
 from ...errors import NoShardError
 from ...lazy import dataclass
 from ...participants.interface import Write
+from ...participants.placed_rows import shard_sql
 from ...sharding.values import sql_literal
 from ...shards.names import shard_table
 from ...sql.lexer import Kind, significant
@@ -70,13 +71,10 @@ class Load:
         columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
         return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)
 
-    def numbered_query(self) -> str:
-        """The query with each row's shard number beside it, NULL for a row without a shard. Not for spread tables."""
-        number = "0"
-        if self.table.shard_key:
-            keys = [quote_identifier(name) for name in self.table.shard_key]
-            number = self.table.strategy.shard_sql(keys)
-        return f"SELECT *, CAST({number} AS USMALLINT) AS {SHARD} FROM ({self.query}\n)"
+    def numbered_query(self, placement: str | None = None) -> str:
+        """The query with each row's shard number last, NULL for a row without a shard. placement: goes before it."""
+        added = filter(None, (placement, f"CAST({shard_sql(self.table)} AS USMALLINT) AS {SHARD}"))
+        return f"SELECT *, {', '.join(added)} FROM ({self.query}\n)"
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,11 +21,12 @@ from ...errors import NoShardError
 from ...gateway.connections import SessionConnections
 from ...monitoring.recorder import CHANGE, Work, work
 from ...participants.interface import Loader, Participant
+from ...participants.placed_rows import are_placed
 from ...sharding import SpreadStrategy
 from ...sql.parameters import parameters_in
-from ...storage import duck
+from ...storage import duck, interruption
 from ...storage.arriving import arriving
-from ...storage.rows import CHUNK_BYTES, ROWS_NAME, coalesced
+from ...storage.rows import CHUNK_BYTES, HANDED_IN, ROWS_NAME, coalesced
 from ...threads import start_thread
 from ..reading.memory import limit_bytes
 from .duplicate_keys import repeated_rows
@@ -35,6 +36,8 @@ from .staged_load import load_staged, must_be_staged
 
 if TYPE_CHECKING:
     import pyarrow as pa
+
+    from .scatter import ShardNumbers
 
 BATCH_ROWS = 122_880
 """DuckDB's row group: smaller batches cost more for each row, larger ones only memory."""
@@ -64,13 +67,15 @@ def load(connections: SessionConnections, participant: Participant, job: Load) -
     shards = range(len(job.table.placements))
     batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(shards))
     loader = participant.loader(job.write, chunk_bytes)
+    # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
+    placement = None if job.keeps_first else participant.placement(job.table)
     lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
     with connections.snapshots.one_moment(), ExitStack() as order:
         instance = connections.instance
         give_up_order = (
             (lambda: None) if job.keeps_first else lambda: order.enter_context(duck.unordered(instance))
         )
-        _feed(_batches(reader, job, batch_bytes), lanes, failed, give_up_order)
+        _feed(_pieces(connections, job, placement, batch_bytes), lanes, failed, give_up_order)
     _check(lanes.values())
     return Loaded(
         sum(lane.count for lane in lanes.values()), [], (), sum(lane.lost(reader) for lane in lanes.values())
@@ -123,30 +128,37 @@ def _feed(
             lane.join()
 
 
-def _batches(
-    reader: duck.Connection, job: Load, batch_bytes: int
+def _pieces(
+    connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
 ) -> Generator[tuple[int, pa.RecordBatch], None, None]:
-    """(shard, rows) pieces of the query's result, in order."""
+    """(shard, rows) pieces of the query's result, in order.
+
+    With a placement, each piece has the rows of one shard inside a group, so the group need not copy them again.
+    """
+    strategy, dealt = job.table.strategy, job.dealt
+    for batch in _numbered(connections, job, placement, batch_bytes):
+        rows = batch.select(range(batch.num_columns - 1))
+        if isinstance(strategy, SpreadStrategy):
+            yield from _gathered(deal(rows, dealt, strategy.shard_count))
+            dealt += rows.num_rows
+            continue
+        if batch.column(-1).null_count:
+            raise _no_shard(job, rows, batch.column(-1))
+        numbers, parts = _last_column(batch), 1
+        if placement is not None and job.table.shard_key:
+            inner = _last_column(rows)
+            parts = int(inner.max()) + 1
+            numbers = numbers.astype("uint32") * parts + inner
+        for number, piece in _gathered(scatter(rows, numbers, strategy.shard_count * parts)):
+            yield number // parts, piece
+
+
+def _last_column(batch: pa.RecordBatch) -> ShardNumbers:
     import numpy as np
 
-    strategy = job.table.strategy
-    if isinstance(strategy, SpreadStrategy):
-        dealt = job.dealt
-        for batch in _arrow(reader, job, job.query, batch_bytes):
-            yield from _gathered(deal(batch, dealt, strategy.shard_count))
-            dealt += batch.num_rows
-    elif strategy.shard_count == 1 and not strategy.key:
-        for batch in _arrow(reader, job, job.query, batch_bytes):
-            yield 0, batch
-    else:
-        for batch in _arrow(reader, job, job.numbered_query(), batch_bytes):
-            numbers = batch.column(batch.num_columns - 1)
-            rows = batch.select(range(batch.num_columns - 1))
-            if numbers.null_count:
-                raise _no_shard(job, rows, numbers)
-            # Not by `to_numpy`, which loads pandas.
-            shards = np.frombuffer(numbers.buffers()[1], np.uint16)[numbers.offset :][: len(numbers)]
-            yield from _gathered(scatter(rows, shards, strategy.shard_count))
+    numbers = batch.column(-1)
+    # Not by `to_numpy`, which loads pandas.
+    return np.frombuffer(numbers.buffers()[1], np.uint16)[numbers.offset :][: len(numbers)]
 
 
 def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch]]:
@@ -154,12 +166,27 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
     return [(shard, piece.gathered()) for shard, piece in pieces]
 
 
-def _arrow(reader: duck.Connection, job: Load, sql: str, batch_bytes: int) -> Iterator[pa.RecordBatch]:
-    """The rows of a query as Arrow batches of about `BATCH_ROWS` or `batch_bytes`, none of them empty."""
-    most_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
+def _numbered(
+    connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
+) -> Iterator[pa.RecordBatch]:
+    """The rows with their shard numbers last, in batches of at most about `BATCH_ROWS`, none of them empty."""
+    uploaded = connections.coordinators_rows
+    if (
+        uploaded is not None
+        and HANDED_IN in job.query
+        and are_placed(uploaded.schema, job.table, job.columns)
+    ):
+        for batch in uploaded:
+            interruption.check()
+            if batch.num_rows:
+                yield batch
+        return
+    sql = job.numbered_query(placement)
     parameters = parameters_in(sql, job.parameters)
-    batches = duck.arrow_stream(reader, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True)
-    yield from coalesced(batches, BATCH_ROWS, most_bytes)
+    batches = duck.arrow_stream(
+        connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True
+    )
+    yield from coalesced(batches, BATCH_ROWS, _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes)
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:

@@ -58,8 +58,10 @@ def scatter(batch: pa.RecordBatch, shard_numbers: ShardNumbers, shard_count: int
     filled = np.flatnonzero(counts)
     if len(filled) == 1:
         return [(int(filled[0]), Piece(batch))]
-    # A stable sort of small integers is a radix sort: linear in the rows.
-    order = np.argsort(shard_numbers, kind="stable").astype(np.int64, copy=False)
+    # A stable sort of small integers is a radix sort: one pass for each of their bytes.
+    order = np.argsort(
+        shard_numbers.astype(np.min_scalar_type(shard_count), copy=False), kind="stable"
+    ).astype(np.int64, copy=False)
     pieces: list[tuple[int, Piece]] = []
     start = 0
     for shard in filled:

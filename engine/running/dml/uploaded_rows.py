@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from ...participants.markers import is_coordinator
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
 from ...storage.arriving import arriving
@@ -19,8 +20,13 @@ if TYPE_CHECKING:
 def handed_in(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result]) -> Result:
     """What `run` returns, while there are `rows` to read, once, as the table HANDED_IN. Raises errors.Error."""
     keep_up(context)  # Before these rows are there, which DuckDB lists as a temporary view.
-    with arriving(context.connections.gateway, HANDED_IN, rows.schema, rows):
-        result = run()
+    connections = context.connections
+    with arriving(connections.gateway, HANDED_IN, rows.schema, rows):
+        connections.coordinators_rows = rows if is_coordinator(context.gateway, context.client) else None
+        try:
+            result = run()
+        finally:
+            connections.coordinators_rows = None
         if not result.keep(BATCH_ROWS):  # A query reads them for as long as its own rows come.
             result.move(context.gateway.scratch.path)
         result.check()

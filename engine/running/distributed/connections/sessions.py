@@ -8,10 +8,11 @@ Leaves to others: what is sent there, and the commit of what several groups have
 
 from __future__ import annotations
 
+import threading
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from ....errors import Error, NotSupportedError, OperationalError, SerializationError
 from ....groups.steps import HOME
@@ -29,12 +30,12 @@ from .home import open_beside
 from .stale_plans import ConfirmedVersions, PlannedTables, confirm
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from ....gateway.cluster import PrimarySession
     from ....gateway.groups import Groups, GroupSession
     from ....results.opening import WantsArrow
     from ...context import Context
+
+T = TypeVar("T")
 
 _UNKNOWN: Setting = ("", None)
 _READ_ONLY = "default_transaction_read_only"
@@ -81,6 +82,8 @@ class GroupSessions:
         self.changed: set[str] = set()
         self.still: set[str] = set()
         self._is_closed = False
+        self._using_gateway = threading.Lock()
+        """Several groups may be opened at once, and a variable is read from the session's one connection."""
         self._left: dict[str, list[str]] = {}
         """Temporary tables that are to go when the transaction has ended."""
         self._spare: list[GroupSessions] = []
@@ -150,7 +153,9 @@ class GroupSessions:
         told = self._told[group]
         for name, setting in (settings(self._context) | self.own_settings).items():
             if name != _READ_ONLY and told.get(name) != setting:
-                session.execute(statement(self._context, name, setting)).close()
+                with self._using_gateway:
+                    sql = statement(self._context, name, setting)
+                session.execute(sql).close()
                 told[name] = setting
         self.planned.check_if_moved()
         if self._node is None and (self.planned.tables or fencing.SETTING in told):
@@ -182,9 +187,13 @@ class GroupSessions:
             if group in self._begun:
                 self._told_within.add(group)
 
+    def writing(self, group: str) -> GroupSession:
+        """As `open`, for a group other than HOME."""
+        return cast("GroupSession", self.open(group))
+
     def exchanging(self, group: str) -> GroupSession:
         """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
-        return cast("GroupSession", self.reader(group).open(group))
+        return self.reader(group).writing(group)
 
     def reader(self, group: str) -> GroupSessions:
         """Those that read a group."""
@@ -255,25 +264,54 @@ class GroupSessions:
         """
         if self._node is not None:
             return self.open(group).execute(sql, parameters, arrow=arrow)
+        return self._at_primary(
+            group,
+            lambda session: session.execute(sql, parameters, arrow=arrow),
+            is_harmless=is_harmless,
+            reads_rows=HANDED_IN in sql,
+        )
+
+    def begin_load(self, group: str, sql: str, parameters: Parameters) -> None:
+        """As `GroupSession.begin_load`, at the group's primary."""
+        self._at_primary(group, lambda session: session.begin_load(sql, parameters), reads_rows=True)
+
+    def end_load(self, group: str) -> int:
+        """As `GroupSession.end_load`. Not by `open`, whose statements would abort the load."""
+        session = cast("GroupSession", self._sessions[group])
+        try:
+            return session.end_load()
+        except OperationalError as error:
+            self._check_loss(group, session, error, is_harmless=False)
+            raise
+
+    def _at_primary(
+        self, group: str, call: Callable[[GroupSession], T], *, is_harmless: bool = False, reads_rows: bool
+    ) -> T:
+        """reads_rows: whether it needs rows that were handed in, which another session would not have."""
         ends_s = time.monotonic() + _TIMEOUT_S
         while True:
-            session = self.open(group)
+            session = self.writing(group)
             try:
-                return session.execute(sql, parameters, arrow=arrow)
+                return call(session)
             except OperationalError as error:
                 if (version := fencing.version_told(error)) is not None:
                     confirm(self._context, group, version)
                     self._told[group][fencing.SETTING] = _UNKNOWN
                     if time.monotonic() < ends_s:
                         continue
-                was_lost = session.closed and not error.outcome_known
-                if was_lost and group in self._begun:
-                    raise _lost(group) from None
-                if was_lost and not is_harmless:
-                    raise unknown_outcome(error, "40003") from None
-                if not (is_refusal(error) or was_lost) or HANDED_IN in sql or time.monotonic() > ends_s:
+                was_lost = self._check_loss(group, session, error, is_harmless=is_harmless)
+                if not (is_refusal(error) or was_lost) or reads_rows or time.monotonic() > ends_s:
                     raise
             self._give_way(session)
+
+    def _check_loss(self, group: str, session: PrimarySession, error: Error, *, is_harmless: bool) -> bool:
+        """Whether an error is the loss of the connection. Raises what that means, unless it means nothing."""
+        was_lost = session.closed and not error.outcome_known
+        if was_lost and group in self._begun:
+            raise _lost(group) from None
+        if was_lost and not is_harmless:
+            raise unknown_outcome(error, "40003") from None
+        return was_lost
 
     def end(self, group: str, sql: str) -> None:
         """End the transaction there by this statement. Raises errors.Error; it is over in any case."""

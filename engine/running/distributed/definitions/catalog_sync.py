@@ -25,8 +25,9 @@ if TYPE_CHECKING:
 
 # Not as a row comparison: DuckDB cannot push one into duckdb_columns(), which then binds all its built-in views.
 _OF_TABLE = "WHERE schema_name = $1 AND table_name = $2"
+_CREATE_TABLE = f"SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}"
 _MADE_BY = f"""
-    SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}
+    {_CREATE_TABLE}
     UNION ALL SELECT 2, index_name, sql FROM duckdb_indexes() {_OF_TABLE}
     UNION ALL SELECT 3, NULL, comment FROM duckdb_tables() {_OF_TABLE} AND comment IS NOT NULL
     UNION ALL SELECT 4, column_name, comment FROM duckdb_columns() {_OF_TABLE} AND comment IS NOT NULL
@@ -35,10 +36,15 @@ _MADE_BY = f"""
 """
 
 
-def made_by(sessions: GroupSessions, group: str, table: Table) -> tuple[str, ...]:
-    """The statements that make a table, empty, as `GroupedTable.made_by` has them. Raises errors.Error."""
+def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool = False) -> tuple[str, ...]:
+    """The statements that make a table, empty, as `GroupedTable.made_by` has them. Raises errors.Error.
+
+    is_new: whether it can have no indexes or comments yet. Looking for them takes longer than creating the table.
+    """
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
-    found = sessions.execute(group, _MADE_BY, [table.schema, table.name]).fetchall()
+    found = sessions.execute(
+        group, _CREATE_TABLE if is_new else _MADE_BY, [table.schema, table.name]
+    ).fetchall()
     statements = []
     for part, name, text in found:
         if part == 3:

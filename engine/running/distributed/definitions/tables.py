@@ -158,13 +158,14 @@ def _build(
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
         with shown_as(there.name, table.name):
+            # One at a time: waiting for the catalog locks of two groups at once could deadlock with writers.
             for group in dict.fromkeys(one.groups):
                 _make_in(sessions, group, there, definition)
             count = _fill(context, replace(one, table=there), made, parameters)
         if replaces:
             one = replace(one, change=renaming(table))
         else:
-            one = replace(one, made_by=made_by(sessions, one.groups[0], table))
+            one = replace(one, made_by=made_by(sessions, one.groups[0], table, is_new=True))
     except Error:
         with interruption.undisturbed(), suppress(Error):
             sweep(gateway, sessions)

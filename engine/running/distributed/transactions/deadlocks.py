@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from ....errors import Error, QueryCanceledError
 from ....groups.steps import HOME
 from ....lazy import dataclass
+from ....participants.markers import HAS_WAITERS
 from ...forwarding.at_primary import label
 from ..connections.sessions import groups_of, sessions_of
 
@@ -57,7 +58,7 @@ def end_deadlocks(context: Context) -> int:
         for member in gateway.sessions.members()
         if member.is_running and member.name in in_transaction and now - member.since > _PATIENCE_S
     }
-    if not running or not gateway.catalog.grouped:
+    if not running or not any(_has_waiters(context, group) for group in groups_of(context)):
         return 0
     waits = _waits(context)
     found = {victim for who in running if who in waits and (victim := _victim(waits, who)) in running}
@@ -79,6 +80,13 @@ def end_deadlocks(context: Context) -> int:
             )
             count += 1
     return count
+
+
+def _has_waiters(context: Context, group: str) -> bool:
+    """Far cheaper than `_waits`, which every long statement would otherwise cost each group once a second."""
+    with suppress(Error):
+        return bool(sessions_of(context).execute(group, HAS_WAITERS).fetchall()[0][0])
+    return False
 
 
 def _waits(context: Context) -> dict[str, Waiting]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pyarrow as pa
@@ -14,6 +15,7 @@ from duckraft.engine.results.offered import fetched
 from duckraft.engine.results.opening import exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
+from duckraft.engine.running.distributed.connections.load_stream import LoadStream
 from duckraft.engine.running.distributed.queries.shuffle_source import offer
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN
@@ -60,12 +62,34 @@ class _Session:
     def __init__(self, database: Database, client: Client) -> None:
         self._session = database.session(client)
         self._rows: list[pa.RecordBatch] = []
+        self._load: LoadStream | None = None
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._session, name)
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
+        if self._load is not None and rows is not None:
+            self._load.put(rows)
+            return
+        self._abort_load()
         self._rows = [] if rows is None else [*self._rows, rows]
+
+    def begin_load(self, sql: str, parameters: Any) -> None:
+        execute = partial(self._session.execute, sql, parameters)
+        self._load = LoadStream(self._session.context, execute, self._reader(sql))
+
+    def end_load(self) -> int:
+        load, self._load = self._load, None
+        return load.finish()
+
+    def _abort_load(self) -> None:
+        load, self._load = self._load, None
+        if load is not None:
+            load.abort()
+
+    def close(self) -> None:
+        self._abort_load()
+        self._session.close()
 
     def offer(self, sql: str, parameters: Any, *, is_dealt: bool) -> Any:
         result = self._session.execute(sql, parameters, arrow=exactly)
@@ -75,9 +99,11 @@ class _Session:
         self._session.execute(sql, None, fetched(one.pieces(part) for one in offers)).close()
 
     def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
-        if HANDED_IN not in sql:
-            return self._session.execute(sql, parameters, arrow=arrow)
+        self._abort_load()
+        rows = self._reader(sql) if HANDED_IN in sql else None
+        return self._session.execute(sql, parameters, rows, arrow=arrow)
+
+    def _reader(self, sql: str) -> pa.RecordBatchReader:
         fencing.check(self._session.context, Statement(sql))
         rows, self._rows = self._rows, []
-        reader = pa.RecordBatchReader.from_batches(rows[0].schema, rows)
-        return self._session.execute(sql, parameters, reader, arrow=arrow)
+        return pa.RecordBatchReader.from_batches(rows[0].schema, rows)
