@@ -193,6 +193,7 @@ class Replay:
             for number in sorted(by_shard):
                 held.enter_context(stores[number].mutex)
                 stores[number].check()
+                stores[number].pinned.store()
             try:
                 ran = [self._run(number, operations) for number, operations in by_shard.items()]
                 if any(ran):

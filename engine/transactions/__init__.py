@@ -9,8 +9,8 @@
   a reader takes snapshots of several shards. That takes 0.3 ms for 4 shards, if there was a commit since the previous
   snapshots. `snapshots.py` tracks later changes for `REPEATABLE READ`.
 - A prepared transaction (`prepared.py`) stores its operations and locks as rows of a shard. One commit inserts them,
-  and another deletes them and applies the operations, so it pins no WAL. For a large transaction, both commits only
-  refer to the operations already logged. Its DuckDB transactions stay open in between (`staged_writes.py`).
+  and another deletes them and applies the operations. For a large transaction, both commits only refer to the
+  operations already logged (`pinned_parts.py`). Its DuckDB transactions stay open in between (`staged_writes.py`).
 - `store.py` is one shard as its transactions see it.
 - Point writes bypass DuckDB: from a transaction's `write_set.py` they go to the shard's `memtable.py`, which is flushed
   when the shard is accessed in another way. `row_cache.py` has the rows that they read.

@@ -10,11 +10,11 @@ reference shard if it has written none.
                          body BLOB              operations, as in `storage/operations.py`
 
 One commit inserts these rows, and another deletes them and applies the operations. A prepared transaction therefore
-pins no WAL, is part of every checkpoint and copy, and cannot end twice or partly. Its locks ensure that its operations
+is part of every checkpoint and copy, and cannot end twice or partly. Its locks ensure that its operations
 find the same rows as when they first ran. The two commits log the operations in one of two ways:
 
-- By reference (head version 2), for large transactions. Each shard stores its own operations, which are already in the
-  WAL, and both commits log only a directive (`storage/operations.py`).
+- By reference (head version 2), for large transactions. Their operations are already in the WAL, and both commits log
+  only a directive (`storage/operations.py`). Each shard stores its own, when it has to (`pinned_parts.py`).
 - By value (head version 1). The home stores all operations, and both commits log them. This saves a small transaction
   a multi-shard commit, and is all that nodes of earlier releases can replay.
 
@@ -29,6 +29,7 @@ import time
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..catalog.model import REFERENCE_SHARD
@@ -36,9 +37,8 @@ from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..groups.names import public_name
 from ..lazy import dataclass
 from ..sql.isolation import Isolation
-from ..sql.target import beginning_of, name_of_target
 from ..storage import duck, shard
-from ..storage.operations import STORE_PREPARED, MissingPartError, Operation, StoredParts, decode, padding
+from ..storage.operations import STORE_PREPARED, MissingPartError, Operation, StoredParts, padding
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
 from .key_locks import referred
@@ -47,6 +47,7 @@ from .transaction import State, Transaction
 from .writer import LARGE_BYTES, ShardWriter
 
 if TYPE_CHECKING:
+    from .pinned_parts import Bodies
     from .staged_writes import StagedWrites
     from .waiting import Locks
 
@@ -346,7 +347,7 @@ def create_table(target: ShardWriter) -> None:
 def write_by_reference(
     head: Head, writers: Sequence[ShardWriter], targets: Mapping[int, ShardWriter]
 ) -> Head:
-    """Write the rows of a transaction without logging its operations again; its new head. Raises errors.Error.
+    """Write the head of a transaction, and log where its operations are; its new head. Raises errors.Error.
 
     writers: its own. targets: write the rows, by shard, and commit under the same name in the WAL as `writers`.
     """
@@ -354,23 +355,12 @@ def write_by_reference(
     for writer in writers:
         target = targets[writer.number]
         parts = StoredParts(_table(writer.number), head.transaction, writer.number, writer.log_all())
-        summary: dict[Hashable, str] = {}
-        for insert in parts.inserts(_summarized(writer.bodies(), summary)):
-            duck.execute(target.connection, insert.sql, insert.parameters)
         target.record(parts.directive(STORE_PREPARED))
-        references.append(parts._replace(summary=tuple(summary.values())))
+        target.on_applied = partial(target.store.pinned.add, parts, writer.bodies)
+        references.append(parts._replace(summary=tuple(writer.summary.values())))
     head = replace(head, references=tuple(references))
     _insert([(head.transaction, 0, head.home, _encode(head))], targets[head.home])
     return head
-
-
-def _summarized(bodies: Iterator[bytes], summary: dict[Hashable, str]) -> Iterator[bytes]:
-    """Pass encoded operations through, and note one statement for each verb and target."""
-    for body in bodies:
-        for sql in map(beginning_of, dict.fromkeys(one.sql[: one.head or None] for one in decode(body))):
-            verb = sql[:4].upper()
-            summary.setdefault(sql if verb == "WITH" else (verb, name_of_target(sql)), sql)
-        yield body
 
 
 def write_by_value(head: Head, writers: Sequence[ShardWriter], home: ShardWriter) -> Head:
@@ -402,13 +392,21 @@ def _insert(rows: Sequence[tuple[str, int, int, bytes]], home: ShardWriter) -> N
 
 
 def operations(
-    head: Head, writers: Mapping[int, ShardWriter], shards: Collection[int]
+    head: Head,
+    writers: Mapping[int, ShardWriter],
+    shards: Collection[int],
+    pinned: Mapping[int, Bodies | None],
 ) -> Iterator[tuple[int, bytes]]:
-    """What a transaction does on some shards, as (shard, encoded operations), in order. Raises errors.Error."""
+    """What a transaction does on some shards, as (shard, encoded operations), in order. Raises errors.Error.
+
+    pinned: by shard, what `PinnedParts.ending` has given.
+    """
     try:
         if head.references:
-            for parts in head.references:
-                if parts.shard in shards:
+            for parts in (one for one in head.references if one.shard in shards):
+                if (bodies := pinned[parts.shard]) is not None:
+                    yield from ((parts.shard, body) for body in bodies())
+                else:
                     yield from parts.read(writers[parts.shard].connection)
         else:
             parts = StoredParts(_table(head.home), head.transaction, head.home, head.parts)
@@ -422,8 +420,9 @@ def erase(head: Head, writers: Mapping[int, ShardWriter]) -> None:
     """Delete the rows of a transaction. Raises errors.Error."""
     for number in head.stored_on:
         _run(writers[number], f"DELETE FROM {_table(number)} WHERE transaction = ?", [head.transaction])
-        if duck.guarded(writers[number].connection.fetchone) == (0,):
+        if duck.guarded(writers[number].connection.fetchone) == (0,) and number == head.home:
             raise _is_changing(head.name)
+        writers[number].on_applied = partial(writers[number].store.pinned.remove, head.transaction)
 
 
 def _is_changing(name: str) -> OperationalError:

@@ -24,6 +24,7 @@ from .commit import ShardMutex
 from .commit_log import CommitLog
 from .failures import REOPEN, behind
 from .memtable import Memtable
+from .pinned_parts import PinnedParts
 from .staged_writes import StagedWrites
 from .write_set import WriteSet
 
@@ -77,6 +78,7 @@ class ShardStore:
         self.overrun_backups = 0
         """How often its file may have changed under a backup."""
         self.memtable = Memtable(instance, number, self._note_applied, has_log=log is not None)
+        self.pinned = PinnedParts(instance, mutex)
 
     def read_applied(self) -> None:
         """Find out how far the shard's file has come. Raises errors.Error."""
@@ -185,7 +187,7 @@ class ShardStore:
 
     def _checkpoint(self, *, is_urgent: bool = False) -> bool:
         self.check()
-        if self._copies or (self._backups and not is_urgent):
+        if self._copies or (self._backups and not is_urgent) or self.pinned.blocks_checkpoint:
             return False
         self.overrun_backups += self._backups
         self._staged.discard()  # On all shards: a writer also has a snapshot of those that it has read.
@@ -195,6 +197,7 @@ class ShardStore:
         try:
             if self.log is not None:
                 self.log.prepare_checkpoint()
+            self.pinned.store()
             with interruption.undisturbed():
                 if self.log is not None:
                     self._note(connection)
@@ -245,6 +248,8 @@ class ShardStore:
         """Give up the connections. Raises errors.Error; then DuckDB must write no file any more."""
         self._staged.discard()
         self.memtable.close()
+        if self.pinned:
+            raise OperationalError(f"a prepared transaction of {shard.alias(self.number)} is only in the WAL")
         if self.log is not None:
             with self.mutex:  # A commit that is on its way is noted, too.
                 self._note(self._instance)

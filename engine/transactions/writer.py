@@ -8,11 +8,12 @@ Leaves to others: when to commit and how (`store.py`, `commit.py`), the locks th
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import Error
+from ..sql.target import beginning_of, name_of_target
 from ..storage import duck
 from ..storage.log import EntryKind
 from ..storage.operations import Operation, apply, decode, encode, joined
@@ -50,6 +51,10 @@ class ShardWriter:
         """What the memtable gets with the commit. Then there is no DuckDB transaction, and nothing else is changed."""
         self.staged: duck.Connection | None = None
         """In COMMIT PREPARED: the prepared transaction's own connection, which commits or rolls back with this one."""
+        self.on_applied: Callable[[], None] | None = None
+        """Called once its commit is applied, before anything else can happen to the shard."""
+        self.summary: dict[Hashable, str] = {}
+        """Of the operations that were logged ahead of the commit: the beginning of one for each verb and target."""
         self.sequence = 0
         """Of its commit in the log."""
         self.committed: int | None = None
@@ -116,6 +121,9 @@ class ShardWriter:
             body = encode(self._pending)
             self._logged.append(self.store.append(EntryKind.OPERATIONS, self.transaction, body))
             self._logged_count += len(self._pending)
+            for sql in map(beginning_of, dict.fromkeys(one.sql[: one.head or None] for one in self._pending)):
+                verb = sql[:4].upper()
+                self.summary.setdefault(sql if verb == "WITH" else (verb, name_of_target(sql)), sql)
             self._pending = []
 
     def log_all(self) -> int:
@@ -158,6 +166,8 @@ class ShardWriter:
             self.store.keep(self.rows, sequence)
         else:
             self.store.apply(self.connection, sequence, self.staged)
+        if self.on_applied is not None:
+            self.on_applied()
 
     def finish(self) -> None:
         """Its transaction has committed."""

@@ -33,6 +33,7 @@ from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.storage.operations import Operation, of_commit
 from duckraft.engine.testing import crashpoints
 from duckraft.engine.transactions import recovery, writer
+from duckraft.engine.transactions.pinned_parts import PinnedParts
 from duckraft.engine.transactions.prepared import Head
 
 from .events import Violation
@@ -55,6 +56,10 @@ class Bug(Enum):
     """A REPEATABLE READ session commits the staged writes when it ends its snapshots."""
     ROWS_LEFT_BEHIND = auto()
     """The stored operations are deleted only from the shard that has the head."""
+    CHECKPOINT_DROPS_PINNED = auto()
+    """A checkpoint releases the WAL records of a prepared transaction without storing its operations."""
+    PINNED_AFTER_THE_END = auto()
+    """The operations of a transaction stay pinned when it has ended."""
 
 
 def _executing(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
@@ -70,6 +75,8 @@ _PATCHES: Mapping[Bug, tuple[object, str, object]] = {
     Bug.REPLAY_FORGETS_RECORDS: (recovery, "of_commit", _forgetting),
     Bug.SESSION_COMMITS_STAGED: (SessionSnapshots, "disown", lambda *_: None),
     Bug.ROWS_LEFT_BEHIND: (Head, "stored_on", property(lambda head: (head.home,))),
+    Bug.CHECKPOINT_DROPS_PINNED: (PinnedParts, "store", lambda self: self._pinned.clear()),
+    Bug.PINNED_AFTER_THE_END: (PinnedParts, "remove", lambda *_: None),
 }
 
 
@@ -131,6 +138,8 @@ class Simulation:
         model, table = self._model, self._rng.choice(list(TABLES))
         is_upgraded = self._rng.random() < 0.8
         self._database.gateway.transactions.prepared.may_log_once = lambda: is_upgraded
+        if self._rng.random() < 0.15:  # As the checkpoint of another shard does.
+            self._database.gateway.transactions.staged.discard()
         if self._rng.random() < 0.15:
             self._finish("CHECKPOINT", model)
         elif table in model.prepared:

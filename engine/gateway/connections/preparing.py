@@ -7,8 +7,8 @@ Leaves to others: what is kept of it (`transactions/prepared.py`), who may end i
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -16,6 +16,7 @@ from ...errors import Error, SerializationError
 from ...storage import interruption
 from ...storage.operations import RUN_PREPARED, apply, decode, joined
 from ...transactions import prepared as stored
+from ...transactions.pinned_parts import Bodies
 from ...transactions.prepared import Head, Owner, Prepared
 from ...transactions.transaction import State, Transaction
 from ...transactions.writer import ShardWriter
@@ -131,7 +132,7 @@ class Preparing:
     def _end(self, prepared: Prepared, head: Head, *, commits: bool) -> None:
         own = self._transactions
         registry = own.shared.prepared
-        with own.changing("") as ending:
+        with self._pinned(head) as pinned, own.changing("") as ending:
             ending.on_committed = partial(registry.end, prepared)
             ending.modes = {*head.modes, stored.ON_MOST_NODES}
             ending.is_counted = commits
@@ -140,11 +141,22 @@ class Preparing:
                 ending.locked = head.changes
             with own.atomic(sorted({*head.stored_on, *(head.shards if commits else ())})) as writers:
                 if commits:
-                    self._apply(head, writers)
+                    self._apply(head, writers, pinned)
                 stored.erase(head, writers)
             registry.check(prepared)
 
-    def _apply(self, head: Head, writers: Mapping[int, ShardWriter]) -> None:
+    @contextmanager
+    def _pinned(self, head: Head) -> Iterator[Mapping[int, Bodies | None]]:
+        stores = self._transactions.shared.stores
+        with ExitStack() as stack:
+            yield {
+                parts.shard: stack.enter_context(stores[parts.shard].pinned.ending(head.transaction))
+                for parts in head.references
+            }
+
+    def _apply(
+        self, head: Head, writers: Mapping[int, ShardWriter], pinned: Mapping[int, Bodies | None]
+    ) -> None:
         """Make the prepared writes part of the ending transaction. What is logged does not depend on what is staged."""
         shared = self._transactions.shared
         for number in head.shards:
@@ -155,7 +167,9 @@ class Preparing:
             for parts in head.references:
                 writers[parts.shard].record(parts.directive(RUN_PREPARED))
         settings = self._transactions.deviating()
-        for number, body in stored.operations(head, writers, unstaged if by_reference else head.shards):
+        for number, body in stored.operations(
+            head, writers, unstaged if by_reference else head.shards, pinned
+        ):
             for operation in joined(decode(body)) if head.references else decode(body):
                 interruption.check()
                 if number in unstaged:

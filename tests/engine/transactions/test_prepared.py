@@ -85,6 +85,45 @@ def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pyt
     assert loaded < wal_bytes(database) < 1.03 * loaded
 
 
+def stored_parts(database: Database) -> int:
+    shards = " UNION ALL ".join(f"FROM duckraft_s{number}.duckraft.prepared" for number in (0, 1))
+    with database.gateway.asking() as connection:
+        return connection.execute(f"SELECT count(*) FROM ({shards}) WHERE part > 0").fetchall()[0][0]
+
+
+def test_a_load_is_copied_out_of_the_wal_only_by_a_checkpoint(database: Database) -> None:
+    run(database, *LOAD, PREPARE)
+    assert stored_parts(database) == 0
+    run(database, "CHECKPOINT")
+    assert stored_parts(database) > 0
+    assert (run(database, COMMIT, "CHECKPOINT", TOTALS), stored_parts(database)) == (LOADED, 0)
+
+
+def test_it_stays_in_the_wal_if_the_last_checkpoint_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def full(*_: Any) -> None:
+        raise OperationalError("no space is left", sqlstate="53100")
+
+    with monkeypatch.context() as patched, Database.open(tmp_path / "data", shards=2, threads=1) as database:
+        run(database, TABLE, *LOAD, PREPARE)
+        patched.setattr(operations.StoredParts, "inserts", full)
+    with Database.open(tmp_path / "data") as database:
+        assert run(database, COMMIT, TOTALS) == LOADED
+
+
+def test_no_checkpoint_comes_while_it_ends(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    erase, written = prepared.erase, []
+
+    def after_checkpoints(*arguments: Any) -> None:
+        written.extend(database.gateway.transactions.stores[number].checkpoint() for number in (0, 1))
+        erase(*arguments)
+
+    monkeypatch.setattr(prepared, "erase", after_checkpoints)
+    assert run(database, *LOAD, PREPARE, "ROLLBACK PREPARED 'p'", TOTALS) == EMPTY
+    assert (written, stored_parts(database)) == ([False, False], 0)
+
+
 def test_a_due_checkpoint_runs_after_the_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(store, "CHECKPOINT_BYTES", 20_000)
     monkeypatch.setattr(preparing, "apply", lambda *_: pytest.fail("executed again"))
