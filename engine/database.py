@@ -12,11 +12,13 @@ from typing import TYPE_CHECKING, Any, cast
 from .catalog.model import Table, UniqueKey
 from .errors import InterfaceError, ProgrammingError
 from .forking import stays_here
-from .gateway.access_control import EMBEDDED
 from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
-from .gateway.sessions import Client
+from .measuring.metrics import DATABASE_METRICS
+from .measuring.moot_alerts import moot_alerts
 from .running.opening import open_gateway
+from .services.access_control import EMBEDDED
+from .services.sessions import Client
 from .session import Session
 from .storage import duck
 
@@ -34,9 +36,9 @@ if TYPE_CHECKING:
     from .admin.transactions import Transactions
     from .backup.service import BackupService
     from .catalog.model import Catalog
-    from .gateway.cluster import PrimarySession
     from .planner.cache import PlanCache
     from .running.describing import Descriptions
+    from .services.cluster import PrimarySession
 
 _LIMITS = "SELECT system.main.current_setting('threads'), system.main.current_setting('memory_limit')"
 
@@ -55,6 +57,8 @@ class Database:
         self._lock = threading.Lock()
         stays_here(self)
         gateway.open_alerts_session = self._alerts_session
+        gateway.moot_alerts = partial(moot_alerts, gateway)
+        gateway.monitor.watch(DATABASE_METRICS, gateway)
         gateway.open_session = self._session_beside
         gateway.statistics.locate = partial(_locate, gateway)
         gateway.open_backups = lambda: self._backup_service

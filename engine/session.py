@@ -19,9 +19,7 @@ from typing import TYPE_CHECKING
 from . import forking
 from .access.masking import masked
 from .errors import InterfaceError, Notice, QueryCanceledError, as_error, is_bug
-from .gateway.access_control import EMBEDDED
 from .gateway.own_settings import OWN
-from .gateway.sessions import Client
 from .monitoring.execution import Execution
 from .planner.costs import Step, StepState
 from .results.opening import Always, WantsArrow
@@ -38,6 +36,8 @@ from .running.forwarding.read_consistency import ReadConsistency
 from .running.permitting import permission
 from .running.reading import fragments, queries
 from .running.settings import keep
+from .services.access_control import EMBEDDED
+from .services.sessions import Client
 from .sql import nesting
 from .sql.dialect import Dialect
 from .sql.shown_list import UNRESERVED_LISTS

@@ -99,7 +99,7 @@ class Interpreter:
         from duckraft.engine.database import Database
 
         if self.settings.safe and isinstance(self.database, Database):
-            from duckraft.engine.gateway.sessions import Client
+            from duckraft.engine.services.sessions import Client
 
             # To the engine this is a user without rights on files.
             session: Session | RemoteSession = self.database.session(Client(protocol="shell"))

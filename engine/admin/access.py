@@ -1,7 +1,7 @@
 """`db.access`: users and roles, what they may do, what they have done.
 
 Promises: a password is not in any statement that this sends: its verifier is. Leaves to others: what the statements do
-(`running/defining/roles.py`), log-ins (`gateway/access_control.py`).
+(`running/defining/roles.py`), log-ins (`services/access_control.py`).
 """
 
 from __future__ import annotations

@@ -10,8 +10,8 @@ from datetime import datetime
 
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..gateway.gateway import Gateway
-from ..gateway.sessions import Member
 from ..lazy import dataclass
+from ..services.sessions import Member
 from ..system_tables.lists import LISTS
 from ..threads import start_thread
 from ..transactions.transaction import State

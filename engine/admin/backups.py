@@ -10,7 +10,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import TypeVar
 
-from ..gateway.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
+from ..services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
 from ..sql.words import Words
 from ..types import Row, quote_identifier, quote_string
 from .hosts import Open, execute_alone

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from ..errors import OperationalError
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import Cluster
     from ..gateway.gateway import Gateway
+    from ..services.cluster import Cluster
 
 
 def cluster_of(gateway: Gateway) -> Cluster:

@@ -19,9 +19,9 @@ from ..coordination.cluster_settings import setting_named
 from ..coordination.store import TTL_MAX_S, Store
 from ..errors import LockTimeoutError, NotSupportedError, ProgrammingError, StoreUnavailableError
 from ..gateway.gateway import Gateway
-from ..gateway.sessions import Client
 from ..lazy import dataclass
 from ..results.result import Result
+from ..services.sessions import Client
 from ..sql.lexer import Kind, significant
 from ..storage import interruption
 from ..transactions.locks import Mode
@@ -29,7 +29,7 @@ from ..types import Parameters, quote_string
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import Cluster, NodeState
+    from ..services.cluster import Cluster, NodeState
 
 _OWNERS = itertools.count(1)
 

@@ -20,9 +20,9 @@ from ..storage import interruption
 from .clustered import cluster_of
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import ClusterEvent, NodeState
     from ..gateway.gateway import Gateway
-    from ..gateway.groups import Groups, GroupState
+    from ..services.cluster import ClusterEvent, NodeState
+    from ..services.groups import Groups, GroupState
 
 TIMEOUT_S = 60.0
 """How long a change of nodes may take unless the caller says otherwise."""

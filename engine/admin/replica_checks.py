@@ -2,7 +2,7 @@
 
 Promises: a check compares what the nodes held at one position of a log, while changes go on. Each group has a log and
 a primary of its own, and checks itself, all at the same time. One without a primary keeps no other from it.
-Leaves to others: the checksums (`gateway/checksums.py`).
+Leaves to others: the checksums (`measuring/checksums.py`).
 """
 
 from __future__ import annotations
@@ -13,15 +13,14 @@ from typing import TYPE_CHECKING
 
 from ..coordination.groups import node_of_member
 from ..errors import Error, InternalError, OperationalError
-from ..gateway.asking_groups import answers_of
-from ..gateway.checksums import TablePart
 from ..lazy import dataclass
-from ..storage.checksum import Checksum
+from ..services.group_queries import answers_of
+from ..storage.checksum import Checksum, TablePart
 from ..types import Row, quote_identifier
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import Cluster, ReplicaChecksums
-    from ..gateway.groups import Groups, GroupState
+    from ..services.cluster import Cluster, ReplicaChecksums
+    from ..services.groups import Groups, GroupState
 
 _NO_PRIMARY = "57P03"
 _DECISIONS = ("main", "group_decisions")

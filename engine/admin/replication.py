@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from ..coordination.cluster_settings import SETTINGS
 from ..coordination.groups import GroupRecords, no_such_group, node_of_member
 from ..errors import OperationalError, ProgrammingError
-from ..gateway.asking_groups import answer_of
-from ..gateway.groups import tables_in
+from ..services.group_queries import answer_of
+from ..services.groups import tables_in
 from ..storage import interruption
 from ..types import Parameters, quote_identifier
 from .clustered import cluster_of
@@ -22,10 +22,10 @@ from .replica_checks import Difference, ReplicaCheck, check_database, check_grou
 from .sharding import Name, quoted_name
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import ReplicaState
     from ..gateway.gateway import Gateway
-    from ..gateway.groups import Groups, GroupState
     from ..results.result import Result
+    from ..services.cluster import ReplicaState
+    from ..services.groups import Groups, GroupState
 
 __all__ = ["Difference", "ReplicaCheck", "Replication"]
 

@@ -27,10 +27,10 @@ from ..catalog.archiving import ArchiveSettings
 from ..errors import Error, InterfaceError, NotSupportedError, OperationalError, invariant
 from ..forking import stays_here
 from ..gateway.gateway import Gateway
-from ..gateway.merged_logs import MergedLogs
 from ..lazy import dataclass
 from ..replication.failures import not_primary
 from ..replication.shard_log import ClusterLog
+from ..services.merged_logs import MergedLogs
 from ..storage import interruption
 from ..storage.interruption import CancellableLock
 from ..storage.log_clock import CLOCK_LEAD_US, now_us

@@ -17,10 +17,10 @@ from ..archive.timeline import BaseBackup, Timeline, shown
 from ..catalog.store import CatalogStore
 from ..coordination.outline import GROUPS_NAME, HOME_NAME, OUTLINE_NAME, GroupOutline, Outline, group_in
 from ..errors import DataError, Error
-from ..gateway.groups import groups_used
 from ..groups.names import PREFIX, decider_of
 from ..groups.steps import HOME
 from ..lazy import dataclass
+from ..services.groups import groups_used
 from ..storage import duck, interruption
 from ..storage.directory import replace_file
 from .outlines import archived_groups, group_location, outlines_from

@@ -14,8 +14,8 @@ from ..archive.changes import Commit
 from ..archive.timeline import Timeline
 from ..catalog.model import Catalog, TableState
 from ..catalog.store import decode
-from ..gateway.backups import CommitInfo
 from ..gateway.names import REPLACEMENT
+from ..services.backups import CommitInfo
 from ..sql.classify import classify
 from ..sql.lexer import significant
 from ..sql.moments import datetime_of

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ..archive.timeline import BaseBackup, Timeline
-from ..gateway.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
 from ..gateway.gateway import Gateway
-from ..gateway.sessions import Client
+from ..services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
+from ..services.sessions import Client
 from ..sql.moments import datetime_of
 from ..storage.interruption import CancellableLock
 from .archiver import Archiver

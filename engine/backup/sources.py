@@ -1,7 +1,7 @@
 """Where the records of an archive come from: the journal of a cluster, or the logs of an embedded database.
 
 Promises: a source gives what is committed, and nothing else. So any node may send what it has, whoever leads.
-Leaves to others: the source of an embedded database (`gateway/merged_logs.py`).
+Leaves to others: the source of an embedded database (`services/merged_logs.py`).
 """
 
 from __future__ import annotations

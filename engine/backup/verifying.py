@@ -14,13 +14,14 @@ from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..catalog.uncommitted import locked_names
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
-from ..gateway.backups import Verification
-from ..gateway.checksums import Checksums, Moment, TablePart
 from ..gateway.gateway import Gateway
 from ..gateway.names import REPLACEMENT
+from ..measuring.checksums import Moment
+from ..services.backups import Verification
 from ..sql.lexer import significant
 from ..sql.moments import datetime_of
 from ..storage import interruption
+from ..storage.checksum import Checksums, TablePart
 from .archiver import Archiver
 from .restoring import Target
 from .scratch_database import scratch_place

@@ -25,7 +25,6 @@ from ..sharding import (
     from_json,
 )
 from ..sql.clauses import ShardClause
-from ..storage.rows import Rows
 from ..types import Column
 from .colocation import are_alike
 from .model import REFERENCE_SHARD, Catalog, Table
@@ -58,8 +57,8 @@ class Shape:
     collations: tuple[tuple[str, str], ...] = ()
     has_states: bool = False
     """Whether columns hold states of aggregates; they have the types of the values in these."""
-    pattern: Rows | None = None
-    """For a new table with such columns, what it is made like."""
+    pattern: str | None = None
+    """For a new table with such columns, a query that has them."""
 
 
 def strategy_for(

@@ -7,6 +7,5 @@ The gateway stores nothing on disk, so it cannot disagree with the catalog after
 - `statistics.py` and `versions.py` track what the shards contain and whether it has changed.
 - `user_catalog.py` wraps DuckDB's catalog functions so that they show the user's tables instead of shards. `outline.py`
   presents the whole schema as one plain DuckDB database, for exports.
-- `fixed_names.py` keeps a session's temporary objects from changing the meaning of views and macros. `closed_files.py`
-  prevents DuckDB from opening files for users without that privilege.
+- `fixed_names.py` keeps a session's temporary objects from changing the meaning of views and macros.
 """

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from functools import cached_property
@@ -24,6 +24,8 @@ from ..catalog.uncommitted import closed_tables
 from ..errors import Error, InternalError
 from ..forking import stays_here
 from ..monitoring.monitor import Monitor
+from ..services.databases import MAIN, Databases
+from ..services.sessions import Client, Sessions
 from ..sql.lexer import significant
 from ..storage import duck
 from ..storage.directory import DataDirectory
@@ -34,12 +36,9 @@ from ..types import quote_string
 from . import user_catalog
 from .archive_settings import texts_of
 from .connections.transactions import SessionTransactions
-from .databases import MAIN, Databases
 from .home import HOME
 from .instance import open_instance
-from .metrics import DATABASE_METRICS
 from .sequence_blocks import SequenceBlocks
-from .sessions import Client, Sessions
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
 from .versions import Changes, ShardVersions, WriteLock
@@ -47,19 +46,19 @@ from .views import GatewayViews
 
 if TYPE_CHECKING:
     from ..access.certificates import Certificate
+    from ..access.permissions import Permissions
     from ..alerts.conditions import AskingSession
     from ..alerts.watch import AlertWatch
     from ..coordination.store import Store
     from ..results.cache import ResultCache
+    from ..services.access_control import AccessControl
+    from ..services.backups import Backups
+    from ..services.cluster import Cluster, PrimarySession
+    from ..services.groups import Groups
+    from ..services.merged_logs import MergedLogs
+    from ..services.server import ServerControl
+    from ..services.standby import StandbyControl
     from ..transactions.commit_log import ClusterLog
-    from .access_control import AccessControl
-    from .backups import Backups
-    from .cluster import Cluster, PrimarySession
-    from .groups import Groups
-    from .merged_logs import MergedLogs
-    from .permissions import Permissions
-    from .server import ServerControl
-    from .standby import StandbyControl
 
 T = TypeVar("T")
 
@@ -88,12 +87,11 @@ class Gateway:
         self.name = MAIN
         """What the database is called among them."""
         self.cluster: Cluster | None = None
+        """The cluster of which this database is a replica, if it is one."""
         self.groups: Groups | None = None
         """Where shards are that this process does not have."""
-        """The cluster of which this database is a replica, if it is one."""
         self.transactions = Transactions(self.versions.changing, self.sessions.statement_of)
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
-        self.monitor.watch(DATABASE_METRICS, self)
         self.write_lock = WriteLock(self.versions)
         self.system_lock = threading.Lock()
         """Held while the system tables are filled."""
@@ -111,6 +109,8 @@ class Gateway:
         self.sequences = SequenceBlocks(self)
         self.open_alerts_session: Callable[[str], AskingSession] | None = None
         """Opens a session for a role in which conditions of alerts are looked at; set by whoever has sessions."""
+        self.moot_alerts: Callable[[], Collection[str]] = tuple
+        """The built-in alert rules that cannot fire now; set by whoever has sessions."""
         self.open_session: Callable[[Client], PrimarySession] | None = None
         """Opens one more session on this database; set by whoever has sessions."""
         self.open_backups: Callable[[], Backups] | None = None
@@ -264,14 +264,13 @@ class Gateway:
             if self._alerts is None:
                 from ..alerts.builtin import of_standby  # Late: most programs never ask.
                 from ..alerts.watch import AlertWatch
-                from .moot_alerts import moot_alerts
 
                 self._alerts = AlertWatch(
                     lambda: of_standby(self.catalog.alerts) if self.catalog.standby else self.catalog.alerts,
                     self.open_alerts_session,
                     has_cluster=lambda: self.cluster is not None,
                 )
-                self._alerts.moot = lambda: moot_alerts(self)
+                self._alerts.moot = self.moot_alerts
             return self._alerts
 
     @property
@@ -303,14 +302,16 @@ class Gateway:
     @cached_property
     def access(self) -> AccessControl:
         """Who may log in, and who may do what."""
-        from .access_control import AccessControl  # Late: only servers and databases with users need it.
+        from ..services.access_control import (
+            AccessControl,  # Late: only servers and databases with users need it.
+        )
 
         return AccessControl(self)
 
     @cached_property
     def permissions(self) -> Permissions:
         """What was found to be permitted."""
-        from .permissions import Permissions
+        from ..access.permissions import Permissions
 
         return Permissions()
 

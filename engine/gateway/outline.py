@@ -13,13 +13,12 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from ..catalog.model import Table
 from ..catalog.triggers import triggers_of
-from ..errors import DataError, Error, NotSupportedError
+from ..errors import DataError, Error
 from ..lazy import dataclass
 from ..shards.definitions import constraints_of, linked_tables
-from ..shards.names import shard_table
-from ..shards.states import STATE, has_states
+from ..shards.elsewhere import defining_table
+from ..shards.states import STATE, check_has_no_states
 from ..sql.constraints import columns_at, cut_foreign_keys, without_foreign_keys
 from ..sql.insert import CopyParts, parse_copy
 from ..sql.lexer import significant
@@ -303,8 +302,10 @@ def _make(
 def _exportable(gateway: Gateway, definition: Definition) -> Definition:
     """The definition of a table without its foreign keys if it refers to itself, which DuckDB exports not."""
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
-    if table is not None and STATE in definition.sql:
-        _check_has_no_states(gateway, table)
+    may_have_states = definition.kind == "table" and STATE in definition.sql
+    if may_have_states and (placed := gateway.find_placed((definition.schema, definition.name))):
+        with gateway.asking(about_rows=False) as connection:
+            check_has_no_states(connection, placed, defining_table(placed))
     if table is None and definition.kind == "table":
         listed = gateway.find_listed((definition.schema, definition.name))
         table = listed if listed is not None and listed.foreign_keys else None
@@ -313,16 +314,6 @@ def _exportable(gateway: Gateway, definition: Definition) -> Definition:
     _, clauses = cut_foreign_keys(definition.sql[columns_at(definition.sql) :])
     refers = any(clause.parent[-1].lower() == table.name.lower() for clause in clauses)
     return bare_table(definition) if refers else definition
-
-
-def _check_has_no_states(gateway: Gateway, table: Table) -> None:
-    with gateway.asking(about_rows=False) as connection:
-        described = duck.rows(connection, f"DESCRIBE {shard_table(table, 0)}")
-    if has_states([Column(*row[:2]) for row in described]):
-        raise NotSupportedError(
-            f'"{table.name}" contains aggregate states, whose types DuckDB cannot write',
-            hint="Copy the values to another table with finalize(…), then drop this table.",
-        )
 
 
 def bare_table(definition: Definition) -> Definition:

@@ -19,8 +19,8 @@ from ..catalog import model
 from ..catalog.colocation import colocated
 from ..coordination.cluster_settings import replicas_of, size_bytes, with_defaults
 from ..errors import Error
-from ..gateway.asking_groups import ask_groups
 from ..lazy import dataclass
+from ..services.group_queries import ask_groups
 from ..shards.definitions import linked_tables, row_counts
 from ..types import quote_identifier
 from .loads import loaded_shards

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
-    from ..gateway.sessions import Client
+    from ..services.sessions import Client
 
 REQUEST = "CALL duckraft_participant(?)"
 """A call of the group's local participant (`requests.py`)."""

@@ -30,7 +30,7 @@ def placement_sql(table: Table) -> str:
 
 def are_placed(schema: pa.Schema, table: Table, columns: Sequence[str]) -> bool:
     """Whether rows have exactly these columns of a table, followed by their shard numbers in it."""
-    names = schema.names
+    names: list[str] = schema.names
     return names[:-1] == list(columns) and names[-1] == _column_name(table)
 
 

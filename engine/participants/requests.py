@@ -20,6 +20,7 @@ from ..results.result import Result
 from ..sharding.keys import types_of
 from ..shards.definitions import constraints_of
 from ..shards.names import shard_table
+from ..shards.states import typed_nulls_of
 from ..storage.value_codec import read_value, write_value
 from ..transactions.key_locks import Purpose, Value, ValueLock
 from ..transactions.locks import Mode
@@ -98,6 +99,10 @@ class _Part:
             texts = [one.text for one in constraints_of(connection, table)] if table.constraint_names else []
         columns = [(one.name, one.type) for one in table.columns]
         return columns, table.primary_key, list(zip(table.constraint_names, texts, strict=False))
+
+    def typed_nulls(self) -> list[tuple[str, str]]:
+        with self._gateway.asking(about_rows=False) as connection:
+            return list(typed_nulls_of(connection, shard_table(self._table, 0)).items())
 
     def placement(self) -> str:
         return placement_sql(self._table)

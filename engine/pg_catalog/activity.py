@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from ..gateway.gateway import Gateway
-from ..gateway.sessions import Member, session_state
 from ..groups.names import public_name
+from ..services.sessions import Member, session_state
 from ..transactions.prepared import stored
 from ..types import Row
 from .contents import DATABASE, Contents

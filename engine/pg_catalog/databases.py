@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from zlib import crc32
 
-from ..gateway.databases import MAIN
 from ..gateway.gateway import Gateway
+from ..services.databases import MAIN
 from .contents import FIRST_OF_USERS, OWNER, Contents
 from .layout import SCHEMA as S
 from .static import Columns, columns

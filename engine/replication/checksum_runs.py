@@ -13,7 +13,8 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
-from ..gateway.checksums import Checksums, Moment
+from ..measuring.checksums import Moment
+from ..storage.checksum import Checksums
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway

@@ -17,12 +17,12 @@ from pathlib import Path
 from ..catalog.store import CatalogStore
 from ..coordination.outline import Outline, group_in, home_in
 from ..errors import OperationalError, invariant
-from ..gateway.groups import groups_used
 from ..gateway.instance import open_instance
 from ..raft.disk_log import DiskLog
 from ..raft.membership import Membership
 from ..raft.messages import Snapshot
 from ..running.opening import open_gateway
+from ..services.groups import groups_used
 from ..storage.directory import (
     CATALOG_NAME,
     JOURNAL_NAME,

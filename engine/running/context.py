@@ -15,8 +15,8 @@ from ..gateway.connections.parsed import ParsedTexts
 from ..gateway.connections.transaction_limits import TransactionLimits
 from ..gateway.gateway import Gateway
 from ..gateway.own_settings import REVOCABLE_READS
-from ..gateway.sessions import Client
 from ..monitoring.execution import Execution
+from ..services.sessions import Client
 from ..sql.dialect import Dialect
 from ..sql.isolation import Isolation
 from ..sql.remembering import by_text

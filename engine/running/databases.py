@@ -1,6 +1,6 @@
 """CREATE DATABASE and DROP DATABASE: where they can be said, and by whom.
 
-Leaves to others: making and removing one (`gateway/databases.py`), the right to DEFINE (`permitting`).
+Leaves to others: making and removing one (`services/databases.py`), the right to DEFINE (`permitting`).
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from functools import partial
 
 from ..access.roles import THE_DATABASE, Access
 from ..errors import Notice, NotSupportedError, ProgrammingError
-from ..gateway.databases import Databases, Permit
 from ..results.result import Result
+from ..services.databases import Databases, Permit
 from ..sql.databases import CreateDatabase, DropDatabase, parse_database
 from ..types import Parameters
 from .context import Context

@@ -16,8 +16,8 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
+from ..access import closed_files
 from ..errors import Error, ProgrammingError, QueryCanceledError
-from ..gateway import closed_files
 from ..lazy import dataclass
 from ..sql.advisory import parse_advisory
 from ..sql.classify import StatementKind

@@ -35,7 +35,7 @@ from .reading.own_rows import seeing_own
 from .transactions import transact
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import Cluster
+    from ..services.cluster import Cluster
 
 _Handler = Callable[[Context, Statement, Parameters], Result]
 

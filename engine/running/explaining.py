@@ -13,11 +13,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
-from ..gateway.access_control import EMBEDDED
 from ..gateway.composed import Composed, at_position, check, numbered_from, part_of_statement
 from ..gateway.gateway import Gateway
 from ..results.result import Result
 from ..results.row_source import BATCH_ROWS
+from ..services.access_control import EMBEDDED
 from ..shards.binding import attached_sql
 from ..sql.classify import StatementKind
 from ..sql.clauses import parse_create_table

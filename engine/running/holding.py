@@ -1,7 +1,7 @@
 """Statements that a cluster refuses for now: they are held, and tried again until it has a primary.
 
 Promises: what is tried again has done nothing before. A cancel and `statement_timeout` end the waiting.
-Leaves to others: what is tried (`forwarding/forwarding.py`), finding a primary (`duckraft.engine.gateway.cluster`).
+Leaves to others: what is tried (`forwarding/forwarding.py`), finding a primary (`duckraft.engine.services.cluster`).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from ..errors import Error, OperationalError
 from ..storage import interruption
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import Cluster
+    from ..services.cluster import Cluster
 
 REFUSED = "57P03"
 """What a node says that is not the primary, or no longer, and what whoever finds none says."""

@@ -59,7 +59,7 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
     try:
         gateway.shard_files.open_wal(create=False)
         if catalog.archive.location:  # First: recovery changes something, too.
-            from ..gateway.merged_logs import MergedLogs  # Late: few databases have an archive.
+            from ..services.merged_logs import MergedLogs  # Late: few databases have an archive.
 
             MergedLogs.resume(gateway, directory.path)
         recover(gateway, directory)

@@ -13,10 +13,10 @@ from dataclasses import replace
 
 from ..catalog.standby import takes_no_changes
 from ..errors import Notice, NotSupportedError, ProgrammingError
-from ..gateway.access_control import EMBEDDED
 from ..gateway.gateway import Gateway
 from ..groups.names import PREFIX
 from ..results.result import Result
+from ..services.access_control import EMBEDDED
 from ..sql.isolation import Isolation
 from ..sql.statement import Statement
 from ..sql.transaction import (

@@ -22,9 +22,10 @@ from ..storage.shard import PREFIX
 from ..types import Column, quote_identifier, quote_string
 from .binding import rows_name, view_sql
 from .names import shard_table
+from .states import typed_nulls_of
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from ..catalog.model import GroupedTable, Table
 
@@ -67,6 +68,11 @@ def index_names(made_by: Sequence[str]) -> set[str]:
     return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
 
 
+def has_states(one: GroupedTable) -> bool:
+    """Whether a table has columns with aggregate states, by what `states.creating` has written."""
+    return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in one.made_by)
+
+
 def make(connection: duck.Connection, one: GroupedTable) -> None:
     """Make both, also in the place of those that are there. Raises errors.Error."""
     table = one.table
@@ -77,9 +83,10 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
         for statements in (one.made_by, (_bare(table),)):
             if statements and _replace(own, table, statements):
                 break
-    for sql in view_sql(table, _refusal(one, table)):
+    nulls = typed_nulls_of(connection, empty_table(table)) if has_states(one) else {}
+    for sql in view_sql(table, _refusal(one, table, nulls)):
         duck.execute(connection, sql)
-    numbered = _refusal(one, with_rowid(table))
+    numbered = _refusal(one, with_rowid(table), nulls)
     duck.execute(connection, f"CREATE OR REPLACE VIEW memory.{numbered_view(table)} AS {numbered}")
 
 
@@ -124,13 +131,16 @@ def _bare(table: Table) -> str:
     return f"CREATE TABLE {empty_table(table)} ({', '.join(columns)})"
 
 
-def _refusal(one: GroupedTable, table: Table) -> str:
+def _refusal(one: GroupedTable, table: Table, nulls: Mapping[str, str]) -> str:
     select = "*, rowid" if table.columns[-1] is ROWID else "*"
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
     why = quote_string(f'this statement cannot read distributed table "{table.name}"')
     # Every column depends on the error, so that DuckDB cannot conclude from a filter that it need not be raised.
     columns = ", ".join(
-        f"CAST(refusal AS {column.type}){collated.get(column.name, '')}" for column in table.columns
+        f"system.main.cast_to_type(CAST(refusal AS {column.type}), {nulls[column.name]})"
+        if column.name in nulls
+        else f"CAST(refusal AS {column.type}){collated.get(column.name, '')}"
+        for column in table.columns
     )
     return (
         f"SELECT {select} FROM {empty_table(table)} UNION ALL SELECT {columns}"

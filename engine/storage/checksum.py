@@ -13,7 +13,8 @@ Leaves to others: which tables to compare, and on which snapshot.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from ..lazy import dataclass
 from ..types import Column, quote_identifier
@@ -29,6 +30,17 @@ class Checksum:
 
     def __str__(self) -> str:
         return f"{self.rows} rows, {self.value:016x}"
+
+
+class TablePart(NamedTuple):
+    """What a shard of the database has of a table. It sorts by the table's name."""
+
+    schema: str
+    table: str
+    shard: int
+
+
+Checksums = Mapping[TablePart, Checksum]
 
 
 def checksum(connection: duck.Connection, table: str, columns: Sequence[Column]) -> Checksum:

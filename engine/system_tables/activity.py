@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from ..coordination.locks import LeasedLock, held_locks
-from ..gateway.sessions import Member
+from ..services.sessions import Member
 from ..transactions.deadlock import Deadlock, Wait
 from ..transactions.locks import LockInfo, Mode, Resource
 from ..transactions.transaction import State, Transaction

@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING
 
 from ..catalog.model import LOCAL_NODE
 from ..coordination.cluster_settings import SETTINGS
-from ..gateway.group_replicas import group_replicas
-from ..gateway.machine import ailments_of_machine
+from ..measuring.group_replicas import group_replicas
+from ..measuring.machine import ailments_of_machine
 from ..storage import duck
 from ..types import Row
 from ..version import __version__
 from .table import Shown, SystemTable, rounded, time_of
 
 if TYPE_CHECKING:
-    from ..gateway.cluster import NodeState
     from ..gateway.gateway import Gateway
+    from ..services.cluster import NodeState
 
 
 def _nodes(gateway: Gateway) -> Sequence[Row]:

@@ -1,7 +1,7 @@
 """What system tables have of groups of nodes: to this database each is one shard of the tables over groups.
 
 Promises: rows and bytes are as the groups tell them now, and NULL where one does not.
-Leaves to others: asking them (`gateway/asking_groups.py`).
+Leaves to others: asking them (`services/group_queries.py`).
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 from ..catalog.colocation import colocated
 from ..catalog.grouped import planned_over
-from ..gateway.asking_groups import ask_groups
 from ..gateway.user_catalog import row_counts_sql
+from ..services.group_queries import ask_groups
 from ..sharding.values import name_list
 from ..storage import duck
 from ..types import Row, quote_string

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ..catalog.model import LOCAL_NODE
-from ..gateway.sessions import session_state
+from ..services.sessions import session_state
 from ..types import Row
 from .table import Shown, SystemTable, time_of
 

@@ -11,7 +11,7 @@ from .table import Shown, SystemTable
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
-    from ..gateway.standby import StandbyStatus
+    from ..services.standby import StandbyStatus
 
 
 def as_of(status: StandbyStatus) -> datetime:

@@ -110,7 +110,7 @@ class Wire:
         more: follows `data` with nothing in between, without being copied.
         """
         with self._sending:
-            left = [memoryview(self._unsent + data), *map(memoryview, more)]
+            left = [memoryview(piece) for piece in (self._unsent + data, *more)]
             try:
                 while left:
                     if sent := self._send_some(left):

@@ -22,13 +22,13 @@ from duckraft.engine.errors import (
     QueryCanceledError,
     as_error,
 )
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.resolving.repeating import moment_of
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import WantsArrow, always, exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.results.row_source import BATCH_ROWS
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.sql.classify import StatementKind, classify
 from duckraft.engine.sql.split import StatementText, split_script
 from duckraft.engine.storage.returning import texts

@@ -15,7 +15,7 @@ from duckraft.engine.alerts.snapshots import decode, encode
 from duckraft.engine.alerts.watch import AlertWatch
 from duckraft.engine.alerts.webhook import Origin
 from duckraft.engine.coordination.cluster_settings import UNNAMED, webhook_url, with_defaults
-from duckraft.engine.gateway.cluster import Cluster
+from duckraft.engine.services.cluster import Cluster
 
 from .duties import Duties
 from .links.links import Links

@@ -11,7 +11,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Collection, Mapping, Sequence
 
-from duckraft.engine.gateway.cluster import ClusterEvent
+from duckraft.engine.services.cluster import ClusterEvent
 
 from .reports import UNWELL, Heard, primary_among
 

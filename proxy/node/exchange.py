@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.groups import Offer
+from duckraft.engine.services.groups import Offer
 
 from .links.links import Links
 from .links.requests import Answer, ask

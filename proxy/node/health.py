@@ -13,7 +13,7 @@ import time
 
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.gateway.machine import Ailment, ailments_of_machine
+from duckraft.engine.measuring.machine import Ailment, ailments_of_machine
 from duckraft.engine.raft.driver import Status
 from duckraft.engine.storage import duck
 from duckraft.engine.threads import start_thread

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from duckraft.engine.coordination.membership import Member
-from duckraft.engine.gateway.cluster import NodeState, ReplicaState
 from duckraft.engine.replication.replica import Replica
+from duckraft.engine.services.cluster import NodeState, ReplicaState
 
 from .duties import IMMEDIATE, RECOVERY, Duties
 from .reports import primary_among

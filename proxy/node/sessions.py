@@ -25,8 +25,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError
-from duckraft.engine.gateway.groups import Offer
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import Always, WantsArrow, exactly
 from duckraft.engine.results.result import Result
@@ -34,6 +32,8 @@ from duckraft.engine.running import fencing
 from duckraft.engine.running.distributed.connections.load_stream import LoadStream
 from duckraft.engine.running.forwarding.at_primary import transaction_lost
 from duckraft.engine.running.holding import refusal
+from duckraft.engine.services.groups import Offer
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces, unpacked

@@ -15,7 +15,7 @@ import pytest
 
 from duckraft.engine.coordination.groups import Group, node_of_member
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.groups.guest import Guest
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity

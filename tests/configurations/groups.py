@@ -11,11 +11,11 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.access_control import EMBEDDED
-from duckraft.engine.gateway.groups import GroupState
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.context import Context
 from duckraft.engine.running.distributed.definitions import placement
+from duckraft.engine.services.access_control import EMBEDDED
+from duckraft.engine.services.groups import GroupState
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.sql.clauses import CreateTable
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.node.groups.settling import Settling

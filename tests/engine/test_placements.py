@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
-from duckraft.engine.gateway import checksums
+from duckraft.engine.measuring import checksums
 from duckraft.engine.running.defining import tables
 from duckraft.engine.session import Session
 from duckraft.engine.shards.names import table_on

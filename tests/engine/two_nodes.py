@@ -18,10 +18,10 @@ import pyarrow as pa
 from duckraft.engine.coordination.local_store import LocalStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InterfaceError, Notice, OperationalError
-from duckraft.engine.gateway.cluster import Cluster, PrimarySession
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.opening import WantsArrow
 from duckraft.engine.results.result import Result
+from duckraft.engine.services.cluster import Cluster, PrimarySession
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.sql.consistency import Consistency
 from duckraft.engine.storage.rows import HANDED_IN

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 from ...access.rights import Right
 from ...access.roles import PUBLIC
 from ...errors import Error, ProgrammingError
-from ...gateway.access_control import EMBEDDED
 from ...results.result import Result
+from ...services.access_control import EMBEDDED
 from ...sql.durations import milliseconds
 from ...types import Column
 from ..alerting import Alerting

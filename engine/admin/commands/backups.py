@@ -1,6 +1,6 @@
 """Commands about the archive: its settings, base backups, finding a commit, and bringing a table back.
 
-Leaves to others: doing them (`gateway/backups.py`), that they come to the primary (`running/forwarding`).
+Leaves to others: doing them (`services/backups.py`), that they come to the primary (`running/forwarding`).
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from functools import partial
 from ...access.rights import Right
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...gateway.archive_settings import OF_ARCHIVE, ArchiveSetting
-from ...gateway.backups import Backups
 from ...results.result import Result
+from ...services.backups import Backups
 from ...sql.lexer import significant
 from ...sql.moments import moment_us
 from ...storage import duck

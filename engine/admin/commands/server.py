@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ...access.rights import Right
 from ...errors import NotSupportedError
-from ...gateway.server import ServerControl
 from ...results.result import Result
+from ...services.server import ServerControl
 from ..command import Call, Command
 
 _GROUP = "Server"

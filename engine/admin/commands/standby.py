@@ -1,6 +1,6 @@
 """PROMOTE: a standby takes the place of its source.
 
-Leaves to others: doing it (`gateway/standby.py`), that it comes to the primary (`running/forwarding`).
+Leaves to others: doing it (`services/standby.py`), that it comes to the primary (`running/forwarding`).
 """
 
 from __future__ import annotations

@@ -26,10 +26,10 @@ from ...catalog.standby import Place, Source, no_standby
 from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError, as_error
 from ...forking import stays_here
 from ...gateway.gateway import Gateway
-from ...gateway.standby import StandbyStatus
 from ...lazy import dataclass
 from ...running.defining.recovery import settle_definitions, settle_tables
 from ...running.defining.transactional.undoing import CatalogUndo
+from ...services.standby import StandbyStatus
 from ...storage import interruption
 from ...testing import crashpoints
 from ...threads import start_thread

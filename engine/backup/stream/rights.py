@@ -14,9 +14,9 @@ from ...catalog.model import Catalog
 from ...catalog.uncommitted import Key
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
-from ...gateway.sessions import Client
 from ...lazy import dataclass
 from ...running.permitting.refusals import denied_on
+from ...services.sessions import Client
 
 
 @dataclass(frozen=True, slots=True)

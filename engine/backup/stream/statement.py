@@ -6,10 +6,10 @@ from contextlib import closing
 
 from ...catalog.uncommitted import Key
 from ...errors import NotSupportedError, ProgrammingError
-from ...gateway.access_control import EMBEDDED
 from ...results.result import LIVE, Result
 from ...running.context import Context
 from ...running.forwarding import forwarding
+from ...services.access_control import EMBEDDED
 from ...sql.names import folded
 from ...sql.statement import Statement
 from ...sql.subscribe import ASK_POSITION, LEADING, parse_subscribe, written

@@ -21,14 +21,14 @@ from ...archive.timeline import Timeline
 from ...catalog.model import Table
 from ...coordination.outline import GroupOutline, group_in
 from ...errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
-from ...gateway.backups import RestoredTable
 from ...gateway.gateway import Gateway
-from ...gateway.sessions import Client
 from ...results.result import Result
 from ...running.context import Context
 from ...running.defining.constraint_names import some_names
 from ...running.defining.definitions import changing_definitions
 from ...running.distributed.connections.sessions import sessions_of
+from ...services.backups import RestoredTable
+from ...services.sessions import Client
 from ...shards.definitions import constraints_of
 from ...sql.lexer import significant
 from ...sql.moments import datetime_of

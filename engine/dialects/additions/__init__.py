@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from functools import partial
 from types import MappingProxyType
 
-from ...gateway.databases import MAIN
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ...running.context import Context
+from ...services.databases import MAIN
 from ...sql.declared_types import with_types_in_full
 from ...storage import duck
 from ..operators.rewriter import with_operators

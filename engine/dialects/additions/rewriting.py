@@ -23,7 +23,6 @@ from collections.abc import Callable, Generator, Iterator
 
 from ...access.builtin import SEQUENCE_FUNCTIONS
 from ...errors import NotSupportedError
-from ...gateway.databases import MAIN
 from ...lazy import dataclass
 from ...pg_catalog.contents import HOME
 from ...pg_catalog.functions import (
@@ -35,6 +34,7 @@ from ...pg_catalog.functions import (
     TABLE_MACROS,
 )
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
+from ...services.databases import MAIN
 from ...sql.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ...sql.search_path import SearchPath
 from ...types import quote_identifier, quote_string

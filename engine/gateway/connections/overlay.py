@@ -32,6 +32,7 @@ from ...errors import Error, NotSupportedError
 from ...planner.plan import Fragment, Move, Plan, TableSlot
 from ...shards.binding import attached_sql, attached_text, moved_rows, rows_name, union_of
 from ...shards.names import shard_table
+from ...shards.states import as_values, cast_list, has_states
 from ...sql.parameters import check_parameters, parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
@@ -156,6 +157,9 @@ class Overlay:
             query = f"SELECT {_columns_of(table)}{number} FROM {shard_table(table, shard)}"
             copy = self._new_table()
             columns = make_like(self._connection, copy, query)
+            if has_states(columns):  # They travel as their values, which the INSERT casts back.
+                columns = as_values(self._connection, copy, columns)
+                query = f"SELECT {cast_list(columns)} FROM ({query})"
             if not can_be_carried(columns, {}):
                 raise _not_carried(table)
             bring(self._connection, copy, [(self._written[table.placements[shard]], query)], columns)

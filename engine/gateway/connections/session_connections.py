@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING
 
+from ...access.closed_files import closed
 from ...errors import Error, Notice
 from ...storage import duck, settings, shard
 from ...storage.returning import WantsExact
 from ...transactions.transactions import Transactions
 from ...types import Parameters
-from ..closed_files import closed
 from ..user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
 

@@ -13,7 +13,9 @@ import re
 from collections.abc import Mapping, Sequence
 
 from ...results.row_source import nests_too_deep
-from ...types import Column, quote_identifier
+from ...shards.states import as_values, has_states, typed_nulls
+from ...storage import duck
+from ...types import Column, Parameters, quote_identifier
 from . import unions
 
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
@@ -56,6 +58,27 @@ def leaving(columns: Sequence[Column]) -> str:
 def arrived(columns: Sequence[Column], states: States) -> str:
     """A select list that makes the columns, as Arrow brought them, what they were."""
     return ", ".join(_arrived(column, states.get(column.name)) for column in columns)
+
+
+def select_lists(
+    connection: duck.Connection, query: str, columns: Sequence[Column], parameters: Parameters
+) -> tuple[str, str]:
+    """`leaving` and `arrived` for the columns of a query, whose states keep their types. Raises errors.Error."""
+    if not has_states(columns):
+        return leaving(columns), arrived(columns, {})
+    nulls = typed_nulls(connection, query, columns, parameters)
+    out, back = [], []
+    for column in as_values(connection, f"({query}\n)", columns, parameters):
+        name = quote_identifier(column.name)
+        if column.name not in nulls:
+            out.append(_leaving(column))
+            back.append(_arrived(column, None))
+            continue
+        out.append(f"CAST({name} AS {column.type}) AS {name}")
+        # Through a list, since DuckDB fails with an internal error if it can push this cast into an Arrow scan.
+        value = f"system.main.list_extract(system.main.list_value({name}), 1)"
+        back.append(f"system.main.cast_to_type({value}, {nulls[column.name]}) AS {name}")
+    return ", ".join(out), ", ".join(back)
 
 
 def _leaving(column: Column) -> str:

@@ -58,7 +58,7 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
     try:
         shape = read_shape(connection, "temp", "main", _SCRATCH)
         if shape.has_states:
-            shape = replace(shape, pattern=pattern_of(connection, f"temp.{_SCRATCH}"))
+            shape = replace(shape, pattern=pattern_of(connection, f"FROM temp.{_SCRATCH}"))
         if create.query is not None and any(column.type == "VARCHAR" for column in shape.columns):
             return replace(shape, collations=_collations(connection))
         return shape

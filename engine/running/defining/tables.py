@@ -32,14 +32,12 @@ from ...results.result import Result
 from ...sharding import Strategy
 from ...shards.definitions import is_on
 from ...shards.names import schema_on, shard_table, table_on
-from ...shards.states import create_like
 from ...sql.clauses import CreateTable, ShardClause, parse_create_table
 from ...sql.constraints import constraint_names, without_timing
 from ...sql.declared_types import as_duckdb
 from ...sql.fingerprint import number_parameters
 from ...sql.sequences import on_shards
 from ...storage import duck
-from ...storage.rows import Rows
 from ...types import Parameters, quote_identifier
 from ..dml.job import Load
 from ..dml.load import load
@@ -61,7 +59,7 @@ class Creation:
     connections: SessionConnections
     create: CreateTable
     parameters: Parameters
-    pattern: Rows | None = None
+    pattern: str | None = None
 
 
 def create_table(
@@ -352,14 +350,13 @@ def _make(creation: Creation, table: Table) -> int | None:
     """Make the table on its shards, and fill it if there is a query: the number of rows then."""
     gateway, connections, create = creation.gateway, creation.connections, creation.create
     columns = full_type_names(gateway, on_shards(create.columns_sql))
+    if creation.pattern is not None:
+        columns = f"AS {creation.pattern}"
     with connections.transactions.atomic(table.homes) as writers:
         for number in range(table.strategy.shard_count):
             home = table.placements[number]
             writers[home].execute(f"CREATE SCHEMA IF NOT EXISTS {schema_on(home, table.schema)}")
-            if creation.pattern is None:
-                writers[home].define(f"CREATE TABLE {shard_table(table, number)} {columns}")
-            else:
-                create_like(writers[home], shard_table(table, number), creation.pattern)
+            writers[home].define(f"CREATE TABLE {shard_table(table, number)} {columns}")
     if create.query is None:
         return None
     if not create.with_data:

@@ -22,7 +22,7 @@ from .remote import attach
 from .routing import needs_handover
 
 if TYPE_CHECKING:
-    from ...gateway.cluster import Cluster
+    from ...services.cluster import Cluster
     from ...sql.statement import Statement
     from ..context import Context
 

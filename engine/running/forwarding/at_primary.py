@@ -29,9 +29,9 @@ from .repeated_settings import Setting, settings, statement
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...gateway.cluster import Cluster, PrimarySession
-    from ...gateway.sessions import Client
     from ...results.arrow import ArrowRows
+    from ...services.cluster import Cluster, PrimarySession
+    from ...services.sessions import Client
     from ..context import Context
     from .destination import Destinations
 

@@ -18,7 +18,7 @@ from .destination import Destination
 from .fed_statements import reads_only_shared
 
 if TYPE_CHECKING:
-    from ...gateway.cluster import Cluster
+    from ...services.cluster import Cluster
     from ..context import Context
 
 

@@ -27,7 +27,7 @@ from .carried_collations import collations_of
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...gateway.cluster import Cluster
+    from ...services.cluster import Cluster
     from ..context import Context
 
 Execute: TypeAlias = Callable[..., Result]

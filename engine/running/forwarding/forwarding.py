@@ -20,11 +20,11 @@ from functools import partial
 from ...access.hashing import with_verifiers
 from ...catalog.uncommitted import changed_over_groups
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
-from ...gateway.cluster import Cluster
 from ...gateway.own_settings import reading_own
 from ...participants.markers import HANDOVER, REQUEST
 from ...results.result import Result
 from ...results.row_source import BATCH_ROWS
+from ...services.cluster import Cluster
 from ...sql.advisory import AdvisoryAction, Scope, parse_advisory
 from ...sql.classify import (
     ADMIN_WORDS,

@@ -14,7 +14,7 @@ from ...sql.consistency import Consistency
 from ..holding import TURN_S
 
 if TYPE_CHECKING:
-    from ...gateway.cluster import Cluster
+    from ...services.cluster import Cluster
 
 
 class ReadConsistency:

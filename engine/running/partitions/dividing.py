@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 
 from ...catalog.grouped import groups_for, planned_over
 from ...errors import Error, Notice, ProgrammingError
-from ...gateway.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...planner.shardwise import shardwise
 from ...results.opening import always
 from ...results.result import Result
+from ...services.access_control import EMBEDDED
 from ...sql.classify import StatementKind
 from ...sql.lexer import significant
 from ...sql.statement import Statement

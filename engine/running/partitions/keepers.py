@@ -31,7 +31,7 @@ from . import registry, snapshots
 
 if TYPE_CHECKING:
     from ...catalog.model import GroupedTable
-    from ...gateway.cluster import Cluster, PrimarySession
+    from ...services.cluster import Cluster, PrimarySession
     from ..context import Context
 
 log = logging.getLogger("duckraft.partitions")

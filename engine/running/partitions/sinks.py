@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING
 import pyarrow as pa
 
 from ...errors import ProgrammingError
-from ...gateway.access_control import EMBEDDED
 from ...gateway.home import HOME
 from ...lazy import dataclass
 from ...results.opening import Opening, exactly
 from ...results.result import Result
+from ...services.access_control import EMBEDDED
 from ...sql.lexer import significant
 from ...sql.names import folded, name_at
 from ...sql.partitions import malformed

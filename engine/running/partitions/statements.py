@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...errors import NotSupportedError, ProgrammingError
-from ...gateway.access_control import EMBEDDED
 from ...results.result import Result
+from ...services.access_control import EMBEDDED
 from ...sql.partitions import Verb, malformed, parse_partitions
 from ...types import Parameters
 from . import dividing, reading, registry, sinks, snapshots

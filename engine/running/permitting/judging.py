@@ -22,11 +22,11 @@ from ...access.builtin import (
     is_hidden_setting,
     right_to_call,
 )
+from ...access.native import Native
 from ...access.principal import Principal, RolePrincipal
 from ...access.rights import Right, TableRight
 from ...access.roles import RELATION, Object
 from ...errors import ProgrammingError
-from ...gateway.native import Native
 from ...gateway.own_settings import READER
 from ...participants.markers import NUMBERED
 from ...shards.binding import ROWS_PREFIX

@@ -13,16 +13,16 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from ...access import closed_files
 from ...access.builtin import HARMLESS_TABLES, LOCAL_SETTINGS
 from ...access.principal import Anybody, Principal, RolePrincipal
 from ...access.rights import Right
 from ...access.roles import NO_USER
 from ...catalog.catalogs import MAKER
 from ...errors import Error
-from ...gateway import closed_files
-from ...gateway.access_control import EMBEDDED
 from ...gateway.own_settings import OWN
 from ...lazy import regex
+from ...services.access_control import EMBEDDED
 from ...sql.classify import StatementKind
 from ...sql.explain import parse_explain
 from ...sql.lexer import Kind, Lexeme, scan, significant

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...gateway.connections.transport import can_be_carried, leaving
+from ...gateway.connections.transport import arrived, can_be_carried, leaving, select_lists
 from ...lazy import dataclass
+from ...shards.states import has_states
 from ...sql.parameters import parameters_in
 from ...storage import duck
 from ...types import Column, Parameters
@@ -24,25 +25,40 @@ _PLANS = 64
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """That of a fragment. schema: of its rows as they leave their shard; None if Arrow cannot carry them."""
+    """That of a fragment. schema: of its rows as they leave their shard; None if Arrow cannot carry them.
+
+    leaving, arrived: the select lists at both ends (`gateway/connections/transport.py`).
+    """
 
     columns: tuple[Column, ...]
     schema: pa.Schema | None
+    leaving: str
+    arrived: str
 
 
 Forms = dict[str, Form]
 """Those of one plan, by the names of its fragments."""
 
 
-def form_of(fragment: Fragment, connection: duck.Connection, text: str, parameters: Parameters) -> Form:
-    """That of a fragment, by a text with its columns. Nothing is run. Raises errors.Error."""
+def form_of(
+    fragment: Fragment, connection: duck.Connection, text: str, parameters: Parameters, *, is_remote: bool
+) -> Form:
+    """That of a fragment, by a text with its columns. Nothing is run. Raises errors.Error.
+
+    is_remote: whether its rows have to travel, so that it is worth asking DuckDB for the types of their states.
+    """
     used = parameters_in(text, parameters)
     columns = tuple(
         Column(str(row[0]), str(row[1])) for row in duck.rows(connection, f"DESCRIBE {text}", used)
     )
-    if not can_be_carried(columns, dict(fragment.states)):
-        return Form(columns, None)
-    return Form(columns, duck.arrow_schema(connection, f"SELECT {leaving(columns)} FROM ({text})", used))
+    states, others = dict(fragment.states), [one for one in columns if not has_states([one])]
+    if can_be_carried(columns, states):
+        lists = leaving(columns), arrived(columns, states)
+    elif is_remote and can_be_carried(others, {}):
+        lists = select_lists(connection, text, columns, used)
+    else:
+        return Form(columns, None, leaving(columns), arrived(columns, states))
+    return Form(columns, duck.arrow_schema(connection, f"SELECT {lists[0]} FROM ({text})", used), *lists)
 
 
 class KnownForms:

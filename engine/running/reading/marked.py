@@ -6,7 +6,7 @@ them when it is asked to; the node that has asked takes its own in the same turn
 
 Promises: `reached` takes as long as beginning some transactions does, and never raises. What nobody holds in time is
 given up. A part that nobody waits for any more is stopped.
-Leaves to others: the log, the way between nodes (`SharedReads` in `gateway/cluster.py`), the query (`spread.py`).
+Leaves to others: the log, the way between nodes (`SharedReads` in `services/cluster.py`), the query (`spread.py`).
 """
 
 from __future__ import annotations

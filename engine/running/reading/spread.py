@@ -17,9 +17,9 @@ from dataclasses import field
 from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
-from ...gateway.cluster import SharedReads
 from ...lazy import dataclass
 from ...planner.balancing import Reader
+from ...services.cluster import SharedReads
 from ...shards.binding import attached_text
 from ...storage import duck
 from ...storage.operations import Operation, encode

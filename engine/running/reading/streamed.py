@@ -27,7 +27,6 @@ from typing import TYPE_CHECKING, Protocol
 from ...catalog.model import REFERENCE_SHARD, Table
 from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
-from ...gateway.connections.transport import arrived, leaving
 from ...monitoring.recorder import expect, work
 from ...planner.plan import Fragment, Move, Plan
 from ...results.opening import Opening, WantsArrow
@@ -283,13 +282,15 @@ class Streams:
             first = self._spread.stand_in(fragment)
         if fragment.name not in self._forms:
             with self._reader(None if are_apart else place) as reader:
-                self._forms[fragment.name] = form_of(fragment, reader, first, self._parameters)
-        columns, schema = self._forms[fragment.name].columns, self._forms[fragment.name].schema
-        if schema is None:
+                self._forms[fragment.name] = form_of(
+                    fragment, reader, first, self._parameters, is_remote=are_apart
+                )
+        form = self._forms[fragment.name]
+        if form.schema is None:
             return f"({' UNION ALL '.join(self._sql(fragment, shard) for shard in fragment.shards)})", None
         name = quote_identifier(_stream_name(fragment))
-        stream = _Relation(schema, partial(self._scan, fragment, leaving(columns), schema))
-        return f"(SELECT {arrived(columns, dict(fragment.states))} FROM {name})", stream
+        stream = _Relation(form.schema, partial(self._scan, fragment, form.leaving, form.schema))
+        return f"(SELECT {form.arrived} FROM {name})", stream
 
     def _move(self, move: Move) -> None:
         """Bring a move's rows to where they are read."""

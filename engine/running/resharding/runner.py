@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 from ...catalog.resharding import UNDECIDED, Layout, Outcome, Stage, Task, Trouble
 from ...errors import Error, InternalError, NoShardError
-from ...gateway.sessions import Client
 from ...resharding import rules
+from ...services.sessions import Client
 from ...threads import start_thread
 from . import layouts, planning, preparing, switching, tasks
 from .mover import Mover

@@ -1,4 +1,4 @@
-"""The groups of nodes that keep shards, for a node of their home cluster: `duckraft.engine.gateway.groups.Groups`.
+"""The groups of nodes that keep shards, for a node of their home cluster: `duckraft.engine.services.groups.Groups`.
 
 Promises: a session is opened as soon as its group has a primary. A group that has had none for a while holds nobody up:
 who needs it is told at once.
@@ -21,9 +21,9 @@ from duckraft.engine.coordination.groups import (
 )
 from duckraft.engine.coordination.kept_mirror import KeptMirror
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.access_control import EMBEDDED
-from duckraft.engine.gateway.groups import GroupSession, GroupState
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.access_control import EMBEDDED
+from duckraft.engine.services.groups import GroupSession, GroupState
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.storage import interruption
 
 from ..links.identity import Credentials, NodeIdentity

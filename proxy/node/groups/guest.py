@@ -14,7 +14,7 @@ from contextlib import closing
 
 from duckraft.engine.coordination.groups import Group
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.types import Row, quote_identifier
 
 from ..links.identity import Credentials, NodeIdentity

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.sql.statement import Statement
 from tests.engine.access.conftest import refused

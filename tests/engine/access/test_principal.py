@@ -11,7 +11,7 @@ from duckraft.engine.access.roles import Access, Role
 from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.alerts.rules import AlertRule
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from tests.engine.access.conftest import As, refused
 
 

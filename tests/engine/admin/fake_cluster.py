@@ -13,9 +13,9 @@ from duckraft.engine.coordination.cluster_settings import checked, setting_named
 from duckraft.engine.coordination.groups import GroupRecords
 from duckraft.engine.coordination.local_store import LocalStore
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.gateway.cluster import ClusterEvent, NodeState, ReplicaChecksums, ReplicaState
-from duckraft.engine.gateway.groups import GroupState
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.cluster import ClusterEvent, NodeState, ReplicaChecksums, ReplicaState
+from duckraft.engine.services.groups import GroupState
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.sql.consistency import Consistency
 from duckraft.engine.types import Row
 

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 
 LAG = "(SELECT max(lag_s) FROM duckraft.replicas) > 5"

@@ -10,8 +10,8 @@ from duckraft.engine.admin.command import Command
 from duckraft.engine.admin.commands import show
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.describing import describe
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.sql.classify import ADMIN_WORDS, CATALOG_LISTS, StatementKind, classify
 from duckraft.engine.system_tables.lists import LISTS, SystemTable

@@ -8,8 +8,8 @@ from functools import partial
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.checksums import Moment
-from duckraft.engine.gateway.cluster import ReplicaChecksums
+from duckraft.engine.measuring.checksums import Moment
+from duckraft.engine.services.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.admin.support import sqlstate_of

@@ -9,7 +9,7 @@ from duckraft.engine.alerts.conditions import Conditions, check, question
 from duckraft.engine.alerts.rules import AlertRule
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 
 

@@ -15,7 +15,7 @@ from duckraft.engine.alerts.rules import AlertRule, AlertRules
 from duckraft.engine.alerts.states import AlertEvent, Look
 from duckraft.engine.alerts.watch import AlertWatch
 from duckraft.engine.database import Database
-from duckraft.engine.gateway import machine
+from duckraft.engine.measuring import machine
 from duckraft.engine.session import Session
 
 SOON_S = 20.0

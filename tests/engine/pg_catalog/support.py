@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.dialects.additions import translated
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 
 DEFINITIONS = (

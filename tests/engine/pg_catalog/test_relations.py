@@ -6,9 +6,9 @@ import pytest
 
 from duckraft.engine.dialects.additions import translated
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.pg_catalog.layout import builtin_types, relations
 from duckraft.engine.pg_catalog.types import CHAR, pg_type
+from duckraft.engine.services.sessions import Client
 from tests.engine.pg_catalog.support import Asking
 
 _MINE = "nspname NOT IN ('pg_catalog', 'information_schema')"

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError, ProgrammingError
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.planner.tier import Tier
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.sql.shown_list import UNRESERVED_LISTS
 from tests.engine.gateway.support import error_of, rows

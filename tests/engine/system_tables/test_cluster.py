@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway import machine
+from duckraft.engine.measuring import machine
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.version import __version__

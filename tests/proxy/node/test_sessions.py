@@ -13,9 +13,9 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import exactly
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.storage.log_clock import LogClock
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
@@ -24,7 +24,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.node.carried_time import Carrier, CarryingWire
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
-from duckraft.proxy.node.sessions import NodeSessions
+from duckraft.proxy.node.sessions import NodeSession, NodeSessions
 from duckraft.proxy.server import Address
 from tests.proxy.serving import Serving, serving
 
@@ -90,6 +90,46 @@ def test_rows_go_ahead_of_the_statement_that_reads_them(serving_pair: Pair) -> N
         assert session.execute("SELECT a FROM t ORDER BY a").fetchall() == [(2,), (3,)]
         with pytest.raises(ProgrammingError, match="rows handed in"):
             session.execute(INSERT)
+
+
+def begin_load(session: NodeSession) -> None:
+    session.execute("CREATE TABLE t (a BIGINT CHECK (a > 0))")
+    session.hand_in(batch(1))
+    session.begin_load(INSERT, None)
+
+
+def test_rows_are_streamed_into_a_statement_that_is_running(serving_pair: Pair) -> None:
+    with serving_pair.here.open(2, BOB, 10) as session:
+        begin_load(session)
+        for number in range(2, 50):
+            session.hand_in(batch(number))
+        assert session.end_load() == 49
+        assert session.execute("SELECT sum(a) FROM t").fetchall() == [(1225,)]
+
+
+def test_a_load_that_fails_drains_its_rows_and_reports_at_its_end(serving_pair: Pair) -> None:
+    with serving_pair.here.open(2, BOB, 10) as session:
+        begin_load(session)
+        for _ in range(50):
+            session.hand_in(batch(*range(-50_000, 0)))
+        with pytest.raises(Error, match="CHECK"):
+            session.end_load()
+        assert session.execute("FROM t").fetchall() == []
+
+
+@pytest.mark.parametrize("how", ["no rows", "a statement", "hanging up"])
+def test_a_load_that_is_broken_off_writes_nothing(serving_pair: Pair, how: str) -> None:
+    with serving_pair.here.open(2, BOB, 10) as session:
+        begin_load(session)
+        session.hand_in(batch(2))
+        if how != "hanging up":
+            session.hand_in(None) if how == "no rows" else session.execute("SELECT 1").close()
+            with pytest.raises(Error) as raised:
+                session.end_load()
+            assert raised.value.sqlstate == "40001"
+    with serving_pair.database.session() as other:
+        other.execute("ALTER TABLE t ADD COLUMN b INTEGER")  # It waits for the load to end.
+        assert other.execute("FROM t").fetchall() == []
 
 
 def test_rows_come_as_arrow_with_every_type_as_it_was(serving_pair: Pair) -> None:

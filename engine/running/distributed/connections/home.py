@@ -12,7 +12,7 @@ import time
 from typing import TYPE_CHECKING
 
 from ....errors import InternalError
-from ....gateway.sessions import Client
+from ....services.sessions import Client
 from ....sql.consistency import Consistency
 from ....sql.isolation import Isolation
 from ....sql.statement import Statement
@@ -22,8 +22,8 @@ from ...holding import TURN_S, held
 from ...transactions import transact
 
 if TYPE_CHECKING:
-    from ....gateway.cluster import PrimarySession
     from ....results.result import Result
+    from ....services.cluster import PrimarySession
     from ...context import Context
 
 

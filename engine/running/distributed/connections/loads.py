@@ -17,7 +17,7 @@ from .fan_out import at_once
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ....gateway.groups import GroupSession
+    from ....services.groups import GroupSession
     from ....types import Parameters
     from .sessions import GroupSessions
 

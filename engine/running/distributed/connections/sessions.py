@@ -30,9 +30,9 @@ from .home import open_beside
 from .stale_plans import ConfirmedVersions, PlannedTables, confirm
 
 if TYPE_CHECKING:
-    from ....gateway.cluster import PrimarySession
-    from ....gateway.groups import Groups, GroupSession
     from ....results.opening import WantsArrow
+    from ....services.cluster import PrimarySession
+    from ....services.groups import Groups, GroupSession
     from ...context import Context
 
 T = TypeVar("T")

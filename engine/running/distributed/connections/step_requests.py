@@ -88,7 +88,8 @@ def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
 
 
 def _decision(name: str, *, is_committed: bool) -> str:
-    return f"INSERT INTO group_decisions (id, is_committed) VALUES ({quote_string(name)}, {is_committed})"
+    # With the default for the time, the row would take the bulk path.
+    return f"INSERT INTO group_decisions VALUES ({quote_string(name)}, {is_committed}, now())"
 
 
 def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> bool:

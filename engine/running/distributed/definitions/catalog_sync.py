@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ....participants.markers import REQUEST
 from ....participants.requests import decoded, encoded
 from ....shards.definitions import constraints_of
+from ....shards.states import STATE, creating
 from ....sql.declared_types import as_duckdb
 from ....sql.sequences import from_groups
 from ....types import Column, quote_identifier, quote_string
@@ -54,8 +55,16 @@ def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool =
         elif part == 5:
             index = f"{quote_identifier(table.schema)}.{quote_identifier(name)}"
             text = f"COMMENT ON INDEX {index} IS {quote_string(text)}"
-        statements.append(from_groups(str(text)))
+        if part == 1 and STATE in text and (nulls := _call(sessions, group, "typed_nulls", table)):
+            statements += creating(from_groups(str(text)), target, dict(nulls))
+        else:
+            statements.append(from_groups(str(text)))
     return tuple(statements)
+
+
+def _call(sessions: GroupSessions, group: str, call: str, table: Table) -> Any:
+    ((answer,),) = sessions.execute(group, REQUEST, [encoded(call, table.key)], is_harmless=True).fetchall()
+    return decoded(answer)[0]
 
 
 def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> GroupedTable:
@@ -66,10 +75,7 @@ def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> Gro
     sql, group = "" if one.change is None else one.change.sql, one.groups[0]
     action = action_of(sql)
     renamed, table = renamed_column(action), replace(one.table, name=renamed_table(action) or one.table.name)
-    ((answer,),) = sessions.execute(
-        group, REQUEST, [encoded("definition", table.key)], is_harmless=True
-    ).fetchall()
-    types, primary_key, names = decoded(answer)[0]
+    types, primary_key, names = _call(sessions, group, "definition", table)
     columns = with_declared([Column(*pair) for pair in types], table.columns, as_duckdb(sql)[1], renamed)
     table = with_columns(table, columns, tuple(primary_key), renamed)
     after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)

@@ -19,8 +19,8 @@ from ....coordination.cluster_settings import replicas_of
 from ....coordination.forming import new_groups
 from ....coordination.groups import GroupRecords
 from ....errors import ProgrammingError
-from ....gateway.asking_groups import ask_groups
-from ....gateway.groups import GroupState, tables_in
+from ....services.group_queries import ask_groups
+from ....services.groups import GroupState, tables_in
 from ....sql.clauses import CreateTable, ShardClause
 from ....system_tables.grouped import groups_of
 from ...context import Context

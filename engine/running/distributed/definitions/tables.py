@@ -28,7 +28,6 @@ from ....participants.lookup import participant_of
 from ....results.result import Result
 from ....sharding import Strategy
 from ....shards.names import user_table
-from ....shards.states import not_distributable
 from ....sql.clauses import CreateTable, ShardClause, parse_create_table
 from ....sql.declared_types import as_duckdb
 from ....sql.fingerprint import number_parameters
@@ -122,8 +121,6 @@ def _check(made: CreateTable, groups: Sequence[str]) -> None:
 def _create(context: Context, creation: Creation, table: Table, groups: tuple[str, ...]) -> int | None:
     """Create the table, and fill it if there is a query: the number of rows then."""
     gateway, made, strategy = context.gateway, creation.create, table.strategy
-    if creation.pattern is not None:
-        raise not_distributable()
     if strategy.kind != "reference" and strategy.shard_count < len(groups):
         raise ProgrammingError(
             f"the clause defines {strategy.shard_count} shards, too few for {len(groups)} replication groups",
@@ -136,11 +133,13 @@ def _create(context: Context, creation: Creation, table: Table, groups: tuple[st
         others = () if table.is_pinned else gateway.catalog.grouped.values()
         places = parts_in(strategy, groups, others if beside is None else [beside])
     shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
-    definition = (
-        f"{in_groups(written_out(gateway, made.columns_sql, is_columns=True))} {_within(strategy, shards)}"
-    )
+    definition = _within(strategy, shards)
     if made.clause.replication:
         definition += f" REPLICATION {made.clause.replication}"
+    if creation.pattern is None:
+        definition = f"{in_groups(written_out(gateway, made.columns_sql, is_columns=True))} {definition}"
+    else:
+        definition += f" AS {creation.pattern}"
     share_macros(context, groups, f"CREATE TABLE t {made.columns_sql}")
     version = gateway.catalog.version + 1
     table = replace(table, placements=(), state=TableState.READY, version=version, replication="")

@@ -1,6 +1,6 @@
 """What a statement lacks when a group cannot be reached: its error tells the tables and shards, besides the group.
 
-Leaves to others: noticing it, and naming the group (`gateway/groups.py`).
+Leaves to others: noticing it, and naming the group (`services/groups.py`).
 """
 
 from __future__ import annotations

@@ -86,6 +86,8 @@ class Binding:
             return None
         known, planned = self._context.gateway.catalog, self._catalog.tables.get(key)
         if planned is not None and shard is None and key in known.grouped:
+            if elsewhere.has_states(known.grouped[key]):  # The planner would take them for their values.
+                raise UnsupportedError(f'the table "{planned.name}" has aggregate states')
             made_by = known.grouped[key].made_by[:1]
             planned = elsewhere.with_rowid(planned) if has_rowid else planned
             return BoundTable(planned, 1, dict(pair for sql in made_by for pair in collations_in(sql)))

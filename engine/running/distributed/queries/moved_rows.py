@@ -13,27 +13,28 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from ....gateway.connections.transport import are_changed, arrived, leaving
+from ....gateway.connections.transport import are_changed
 from ....monitoring.recorder import work
 from ....participants.markers import BROADCAST, MOVED_ROWS, NUMBERED
 from ....planner.plan import MoveKind
 from ....planner.row_numbers import rowid_across_groups
 from ....shards.elsewhere import ROWID, numbered_view
 from ....shards.names import user_table
+from ....shards.states import has_states
 from ....sql.parameters import parameters_in
 from ....storage import duck, interruption
 from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
 from ....types import Column, Parameters, quote_identifier
 from ...dml.staged_load import arrow_moves
-from ...reading.forms import form_of
+from ...reading.forms import Form, form_of
 from ..connections.fan_out import at_once
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ....catalog.model import Table
-    from ....gateway.groups import Offer
     from ....planner.plan import Fragment, Move
+    from ....services.groups import Offer
     from ...context import Context
     from ..connections.sessions import GroupSessions
     from .planning import GroupPlan
@@ -88,23 +89,29 @@ class MovedRows:
 
     def _move(self, move: Move, readers: dict[int, str]) -> None:
         """readers: the groups that get its rows, by their shards."""
-        columns = self._columns(move.source)
+        form = self._form(move.source)
+        columns = form.columns
         # The same for equal moves, so that groups know the texts and have their plans.
-        form = hashlib.blake2b(repr(columns).encode(), digest_size=8).hexdigest()
-        table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {form}')}"
+        digest = hashlib.blake2b(repr(columns).encode(), digest_size=8).hexdigest()
+        table = self._tables[move.name] = f"temp.{quote_identifier(f'{move.name} {digest}')}"
         self._left += [(group, table) for group in readers.values()]
         sources = {self._group(move.source, shard): shard for shard in move.source.shards}
         create = f"{self._create} {table} AS"
         # A group keeps the rows as Arrow if the statement would only copy them (`fragments.receive_rows`).
         has_destination = move.number_sql is not None and ("" in sources or not arrow_moves(columns))
-        needs_table = has_destination or are_changed(columns) or self._planned.plan.needs_statistics
-        listed = arrived(columns, {}) if needs_table else "*"
+        needs_table = (
+            has_destination
+            or are_changed(columns)
+            or has_states(columns)
+            or self._planned.plan.needs_statistics
+        )
+        listed = form.arrived if needs_table else "*"
         making = f"{create} SELECT {listed} FROM {quote_identifier(HANDED_IN)}"
         making += BROADCAST if move.kind.copies else ""
         if move.kind is MoveKind.MATERIALIZE:
             at_once(lambda group: self._keep(move, create, group, sources[group]), list(sources))
         elif "" in sources:
-            self._send(move, columns, making, readers)
+            self._send(move, making, readers)
         else:
             self._pass(move, columns, making, readers, sources)
 
@@ -120,13 +127,13 @@ class MovedRows:
             group, table = self._left.pop()
             self._sessions.reader(group).drop(group, table)
 
-    def _columns(self, fragment: Fragment) -> Sequence[Column]:
+    def _form(self, fragment: Fragment) -> Form:
         if fragment.name not in self._forms:
             with self._context.connections.reader(None) as connection:
                 self._forms[fragment.name] = form_of(
-                    fragment, connection, stand_in(fragment), self._parameters
+                    fragment, connection, stand_in(fragment), self._parameters, is_remote=True
                 )
-        return self._forms[fragment.name].columns
+        return self._forms[fragment.name]
 
     def _pass(
         self,
@@ -144,7 +151,7 @@ class MovedRows:
         copies = 1 if is_dealt else len(readers)
 
         def offer(group: str) -> Offer:
-            sql = self._planned.marked(self._leaving(move, columns, sources[group]))
+            sql = self._planned.marked(self._leaving(move, sources[group]))
             with work(move.source.name, sources[group]) as done:
                 session = self._sessions.exchanging(group)
                 made = session.offer(sql, parameters_in(sql, self._parameters), is_dealt=is_dealt)
@@ -159,7 +166,7 @@ class MovedRows:
 
         at_once(take, list(readers))
 
-    def _send(self, move: Move, columns: Sequence[Column], making: str, readers: dict[int, str]) -> None:
+    def _send(self, move: Move, making: str, readers: dict[int, str]) -> None:
         """From the tables of this database, as the session's connection sees them."""
         sessions = {shard: self._sessions.exchanging(group) for shard, group in readers.items()}
         for session in sessions.values():
@@ -167,7 +174,7 @@ class MovedRows:
         # The query runs once, since it might give other rows the next time. Each group picks its own.
         with work(move.source.name, move.source.shards[0]) as done:
             done.bytes = 0
-            for batch in self._batches(self._leaving(move, columns, move.source.shards[0])):
+            for batch in self._batches(self._leaving(move, move.source.shards[0])):
                 done.rows += batch.num_rows
                 done.bytes += batch.nbytes * len(sessions)
                 for part in parts(without_views(batch)):
@@ -183,10 +190,10 @@ class MovedRows:
         none = empty_batch(duck.arrow_schema(connection, sql, parameters))
         return chain([none], duck.arrow_stream(connection, sql, parameters, _BATCH_ROWS))
 
-    def _leaving(self, move: Move, columns: Sequence[Column], shard: int) -> str:
+    def _leaving(self, move: Move, shard: int) -> str:
         """The query of the rows as they travel, with their destination behind them if each has its own."""
         number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
-        return f"SELECT {leaving(columns)}{number} FROM ({self.text(move.source, shard)})"
+        return f"SELECT {self._form(move.source).leaving}{number} FROM ({self.text(move.source, shard)})"
 
 
 def stand_in(fragment: Fragment) -> str:

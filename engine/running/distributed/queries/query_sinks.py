@@ -8,17 +8,17 @@ Leaves to others: taking statements apart (`forwarding/fed_statements.py`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 
 from ....errors import InternalError
-from ....gateway.connections.transport import arrived, leaving
+from ....gateway.connections.transport import arrived, select_lists
 from ....gateway.connections.unions import has_union
 from ....results.opening import exactly
 from ....results.result import Result
 from ....results.row_source import BATCH_ROWS
-from ....shards.states import has_states, not_distributable
+from ....shards.states import has_states
 from ....sql.classify import StatementKind
 from ....sql.copy_to import parse_copy_to
 from ....sql.fingerprint import number_parameters
@@ -26,7 +26,7 @@ from ....sql.names import folded
 from ....sql.parameters import parameters_in
 from ....sql.statement import Statement
 from ....storage.rows import HANDED_IN
-from ....types import Column, Parameters, quote_identifier
+from ....types import Parameters, quote_identifier
 from ...context import Context
 from ...dml.uploaded_rows import handed_in
 from ...forwarding.fed_statements import ALL_ROWS, Fed, collated_rest, take_apart
@@ -38,15 +38,11 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
     fed = _copy(statement, parameters) if is_copy else take_apart(context, statement, parameters)
     if fed is None:
         raise InternalError(f"{statement.kind.value.upper()} reads distributed tables but has no query")
-    if statement.kind is StatementKind.CREATE_TABLE:
-        with context.binder.given(fed.query_parameters) as binder:
-            if has_states(binder.describe(fed.query) or ()):
-                raise not_distributable()
-    columns, result = carried_answer(
+    arriving, result = carried_answer(
         context, fed.query, fed.query_parameters, partial(context.run_for, exactly)
     )
     with closing(result), result.fetch_record_batch() as rows:
-        source = f"SELECT {arrived(columns, {})} FROM {quote_identifier(HANDED_IN)}"
+        source = f"SELECT {arriving} FROM {quote_identifier(HANDED_IN)}"
         rest = collated_rest(context, statement, fed).replace(ALL_ROWS, source)
         return handed_in(context, rows, partial(context.run, rest, fed.rest_parameters))
 
@@ -61,8 +57,8 @@ def _copy(statement: Statement, parameters: Parameters) -> Fed | None:
 
 def carried_answer(
     context: Context, query: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
-) -> tuple[Sequence[Column], Result]:
-    """The columns of a query, no two of one name, and its rows in the form that `arrived` takes for them.
+) -> tuple[str, Result]:
+    """A select list that restores the columns of a query, no two of one name, and its rows as they travel.
 
     run: gives exact Arrow. The rows need no connection any more. Raises errors.Error.
     """
@@ -71,9 +67,13 @@ def carried_answer(
         are_distinct = len({folded(column.name) for column in columns}) == len(columns)
         if not are_distinct:
             columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()
-    is_wrapped = bool(columns) and (not are_distinct or any(has_union(column.type) for column in columns))
-    result = run(f"SELECT {leaving(columns)} FROM ({query}\n)" if is_wrapped else query, parameters)
+    listed = ""
+    if columns and (not are_distinct or has_states(columns) or any(has_union(one.type) for one in columns)):
+        with context.connections.trying() as connection:
+            out, listed = select_lists(connection, query, columns, parameters)
+        query = f"SELECT {out} FROM ({query}\n)"
+    result = run(query, parameters)
     if not result.keep(BATCH_ROWS):
         result.move(context.gateway.scratch.path)
     result.check()
-    return columns if is_wrapped else result.columns, result
+    return listed or arrived(result.columns, {}), result

@@ -23,7 +23,6 @@ from sqlglot import exp
 from ....errors import Error, ProgrammingError
 from ....gateway.composed import Composed, at_position, check, numbered_from
 from ....gateway.connections.carrying import make_like
-from ....gateway.connections.transport import arrived
 from ....gateway.listing import listing_sql
 from ....planner.analysis import analyse
 from ....planner.gather import mentioned_names, needed_columns
@@ -114,13 +113,13 @@ def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[st
     parameters: of the whole statement. Raises errors.Error.
     """
     run, name = partial(run_within, context, wants=exactly), _new_name()
-    columns, result = carried_answer(context, query, parameters_in(query, parameters), run)
+    listed, result = carried_answer(context, query, parameters_in(query, parameters), run)
     with (
         closing(result),
         result.fetch_record_batch() as rows,
         arriving(context.connections.gateway, name, rows.schema, rows),
     ):
-        yield f"SELECT {arrived(columns, {})} FROM {quote_identifier(name)}"
+        yield f"SELECT {listed} FROM {quote_identifier(name)}"
 
 
 def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | None:

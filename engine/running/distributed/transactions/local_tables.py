@@ -35,8 +35,8 @@ from . import consistent_snapshots
 
 if TYPE_CHECKING:
     from ....catalog.model import Table
-    from ....gateway.cluster import PrimarySession
     from ....results.result import Result
+    from ....services.cluster import PrimarySession
     from ....transactions.transaction import Transaction
     from ...context import Context
     from ..connections.sessions import GroupSessions

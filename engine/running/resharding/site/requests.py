@@ -21,12 +21,13 @@ from typing import TYPE_CHECKING, Any
 from ....catalog.codec import table_from_json
 from ....catalog.resharding import Shadow, TableKey
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
-from ....gateway.access_control import EMBEDDED
 from ....host.cpu import ProcessorRoom
 from ....lazy import dataclass
 from ....resharding.steps import Scope
 from ....results.result import Result
+from ....services.access_control import EMBEDDED
 from ....shards.names import shard_table
+from ....shards.states import check_has_no_states
 from ....storage import duck, settings
 from ....storage.value_codec import read_value, write_value
 from ....transactions.locks import Mode
@@ -134,7 +135,10 @@ class Site:
     def describe(self, names: Sequence[TableKey]) -> list[tuple[Any, ...]]:
         """The blueprints of tables, packed."""
         with self._gateway.asking(about_rows=False) as connection:
-            return [blueprint_of(connection, table).packed() for table in self._tables(names)]
+            tables = self._tables(names)
+            for table in tables:
+                check_has_no_states(connection, table, shard_table(table, 0))
+            return [blueprint_of(connection, table).packed() for table in tables]
 
     def count(
         self, names: Sequence[TableKey], places: Sequence[str]

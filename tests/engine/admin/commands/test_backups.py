@@ -13,8 +13,8 @@ from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.catalog.store import FORMAT_WITH_ARCHIVE, CatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.archive_settings import OF_ARCHIVE
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.describing import describe
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.backup.commanded import archived_in, error_of
 from tests.engine.running.support import until

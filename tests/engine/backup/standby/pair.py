@@ -11,8 +11,8 @@ from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.standby.making import make_standby
 from duckraft.engine.catalog.archiving import ArchiveSettings
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.checksums import Moment
-from duckraft.engine.gateway.standby import StandbyStatus
+from duckraft.engine.measuring.checksums import Moment
+from duckraft.engine.services.standby import StandbyStatus
 from duckraft.engine.types import Row
 
 PATIENCE_S = 60.0

@@ -17,7 +17,7 @@ from duckraft.engine.backup.standby import standby
 from duckraft.engine.backup.standby.making import make_standby
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.testing import crashpoints
 from tests.engine.backup.standby.pair import PATIENCE_S, PROMOTED, Pair, contents, run
 

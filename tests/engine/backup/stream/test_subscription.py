@@ -9,7 +9,7 @@ import pytest
 
 import duckraft
 from duckraft.engine.backup.stream import subscription
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.storage.returning import texts
 
 from .following import archived, copies, now, run, told

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from tests.engine.pg_catalog.support import Asking
 
 pytestmark = pytest.mark.sql("embedded", "distributed")

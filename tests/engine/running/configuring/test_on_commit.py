@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.access_control import EMBEDDED
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.access_control import EMBEDDED
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 

@@ -9,20 +9,20 @@ from typing import Any
 import pyarrow as pa
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.groups import GroupState
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.offered import fetched
 from duckraft.engine.results.opening import exactly
 from duckraft.engine.results.result import Result
 from duckraft.engine.running import fencing
 from duckraft.engine.running.distributed.connections.load_stream import LoadStream
 from duckraft.engine.running.distributed.queries.shuffle_source import offer
+from duckraft.engine.services.groups import GroupState
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.sql.statement import Statement
 from duckraft.engine.storage.rows import HANDED_IN
 
 
 class InProcess:
-    """As `gateway/groups.py` has it."""
+    """As `services/groups.py` has it."""
 
     def __init__(self, databases: dict[str, Database]) -> None:
         self.databases = databases

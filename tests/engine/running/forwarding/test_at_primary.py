@@ -10,8 +10,8 @@ from typing import NoReturn
 import pytest
 
 from duckraft.engine.errors import OperationalError, QueryCanceledError, SerializationError
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.forwarding import at_primary
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
 from tests.engine.gateway.support import error_of, rows

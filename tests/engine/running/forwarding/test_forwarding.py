@@ -8,7 +8,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.errors import Error, OperationalError, Violated
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.sql.consistency import Consistency
 from duckraft.engine.transactions.transaction import State

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from tests.engine.access.conftest import made, refused
 
 

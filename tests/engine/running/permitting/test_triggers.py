@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.access.conftest import made, refused
 from tests.engine.gateway.support import error_of

@@ -19,10 +19,10 @@ import pytest
 import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import always, exactly
 from duckraft.engine.running.reading import cached
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.storage.returning import texts
 from duckraft.proxy.postgres.connection import PostgresConnection

@@ -10,10 +10,10 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.participants.markers import BOUND, BROADCAST, MOVED_ROWS, PLANNED, marked
 from duckraft.engine.running.permitting import permission
 from duckraft.engine.running.reading.fragments import over_shards
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.storage import buffered
 from duckraft.engine.storage.rows import HANDED_IN

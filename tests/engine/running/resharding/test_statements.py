@@ -7,8 +7,8 @@ import itertools
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.resharding import planning
+from duckraft.engine.services.sessions import Client
 from tests.engine.gateway.support import create_as_before
 from tests.engine.running.distributed.in_process import InProcess
 from tests.engine.running.resharding.support import (

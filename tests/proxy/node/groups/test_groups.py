@@ -13,8 +13,8 @@ import pytest
 
 from duckraft.engine.coordination.groups import GroupRecords
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.gateway.groups import GroupState
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.services.groups import GroupState
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.types import Row
 from duckraft.proxy.node.groups import groups as module
 from duckraft.proxy.node.groups.groups import NodeGroups

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.sessions import Client as Sender
 from duckraft.engine.pg_catalog.types import BYTEA
+from duckraft.engine.services.sessions import Client as Sender
 from duckraft.proxy.postgres.state import ClientState
 from duckraft.proxy.postgres.statements import copy_lines
 from duckraft.proxy.postgres.statements.copy_binary import SIGNATURE, TRAILER

@@ -12,8 +12,8 @@ import pytest
 from duckraft import Hash
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.distributed.definitions import placement
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.running.distributed.in_process import InProcess

@@ -10,8 +10,8 @@ import pytest
 
 from duckraft.engine.access.roles import RELATION
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.running.distributed.connections.sessions import GroupSessions
+from duckraft.engine.services.sessions import Client
 from tests.engine.running.distributed.both import Both, opened
 from tests.engine.running.distributed.in_process import InProcess
 from tests.engine.two_nodes import two_nodes

@@ -8,10 +8,10 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
-from duckraft.engine.gateway.sessions import Client
 from duckraft.engine.groups.steps import HOME
 from duckraft.engine.running.distributed.connections.sessions import sessions_of
 from duckraft.engine.running.distributed.transactions import two_phase_commit
+from duckraft.engine.services.sessions import Client
 from duckraft.engine.session import Session
 from tests.engine.coordination.patience import until
 from tests.engine.gateway.support import error_of, rows

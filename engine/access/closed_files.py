@@ -11,12 +11,12 @@ COPY.
 
 from __future__ import annotations
 
-from ..access.builtin import READING_FILES
 from ..errors import ProgrammingError
 from ..lazy import regex
 from ..sql.lexer import significant
 from ..sql.remembering import by_text
 from ..storage import duck
+from .builtin import READING_FILES
 
 SCHEMA = "memory.duckraft_closed"
 """Where the functions are that refuse."""

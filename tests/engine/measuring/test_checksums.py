@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import QueryCanceledError
-from duckraft.engine.gateway.checksums import Moment, TablePart, decode, encode
+from duckraft.engine.measuring.checksums import Moment, TablePart, decode, encode
 from duckraft.engine.session import Session
 from tests.engine.running.support import until
 

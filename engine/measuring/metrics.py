@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING
 
 from ..alerts.rules import Level
 from ..monitoring.metric import Metric, MetricKind, Readings, alone
+from ..services.sessions import session_state
 from ..transactions.transaction import State
 from .group_replicas import GroupReplica, RecentReplicas
-from .sessions import session_state
 
 if TYPE_CHECKING:
+    from ..gateway.gateway import Gateway
     from ..results.cache import ResultCache
+    from ..services.backups import ArchiveStatus
+    from ..services.cluster import NodeState, ReplicaState
+    from ..services.groups import GroupState
+    from ..services.server import Listener
+    from ..services.standby import StandbyStatus
     from ..transactions.memtable import Memtable
-    from .backups import ArchiveStatus
-    from .cluster import NodeState, ReplicaState
-    from .gateway import Gateway
-    from .groups import GroupState
-    from .server import Listener
-    from .standby import StandbyStatus
 
 
 def _sessions(gateway: Gateway) -> Readings:

@@ -14,8 +14,9 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
 from threading import Lock
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
+from ..access import closed_files
 from ..access.audit import AuditLog
 from ..access.rights import Right
 from ..access.roles import PUBLIC, RELATION, Access, Role
@@ -23,12 +24,16 @@ from ..catalog.model import Catalog
 from ..errors import OperationalError, ProgrammingError, QueryCanceledError
 from ..lazy import dataclass
 from ..storage import duck
-from . import closed_files
 from .sessions import Client
 
 if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
     from ..access.verifiers import Verifier
-    from .gateway import Gateway
+    from ..catalog.catalogs import Catalogs
+    from ..storage.directory import DataDirectory
+    from .cluster import Cluster
+    from .sessions import Sessions
 
 EMBEDDED = "embedded"
 """The protocol of the program that embeds the database, which may do everything."""
@@ -47,6 +52,22 @@ class _Limits:
     writes: bool
 
 
+class Guarded(Protocol):
+    """What access control needs of the gateway."""
+
+    catalogs: Catalogs
+    cluster: Cluster | None
+    directory: DataDirectory | None
+    sessions: Sessions
+
+    @property
+    def write_lock(self) -> AbstractContextManager[object]:
+        """Held while the catalog changes."""
+
+    def asking(self) -> AbstractContextManager[duck.Connection]:
+        """A connection that belongs to no session."""
+
+
 class AccessControl:
     """Made by the gateway. Safe for threads.
 
@@ -54,7 +75,7 @@ class AccessControl:
     now: the time in seconds since 1970; a test may put another clock in its place.
     """
 
-    def __init__(self, gateway: Gateway, now: Callable[[], float] = time.time) -> None:
+    def __init__(self, gateway: Guarded, now: Callable[[], float] = time.time) -> None:
         self._gateway = gateway
         self._now = now
         self.allow_files = False
@@ -87,12 +108,12 @@ class AccessControl:
         with self._gateway.write_lock:
             changed = self.rules.with_roles_of(self.of_roles.rules)
             if self in self.of_roles._followers and changed != self.rules:
-                self._gateway.catalogs.conclude(_with_access(self._gateway.catalog, changed))
+                self._gateway.catalogs.conclude(_with_access(self._gateway.catalogs.in_force, changed))
 
     @property
     def rules(self) -> Access:
         """The roles and grants in force."""
-        return self._gateway.catalog.access
+        return self._gateway.catalogs.in_force.access
 
     @property
     def has_users(self) -> bool:
@@ -237,7 +258,7 @@ class AccessControl:
     def change(self, change: Callable[[Access], Access]) -> None:
         """Put other roles and grants in force, made of those that are. Raises errors.Error."""
         with self._gateway.write_lock:
-            catalog = self._gateway.catalog
+            catalog = self._gateway.catalogs.in_force
             changed = change(catalog.access)
             if changed != catalog.access:
                 self._gateway.catalogs.publish(_with_access(catalog, changed))

@@ -9,7 +9,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.metrics import DATABASE_METRICS
+from duckraft.engine.measuring.metrics import DATABASE_METRICS
 from duckraft.engine.monitoring.metric import Metric, MetricKind
 from duckraft.engine.monitoring.statement_metrics import STATEMENT_METRICS
 from duckraft.engine.monitoring.system_metrics import SYSTEM_METRICS

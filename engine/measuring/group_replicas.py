@@ -1,7 +1,7 @@
 """How the replicas of all groups of nodes are, as the primary of each tells.
 
 Promises: asking takes a second at most. A group that does not answer has no replicas here.
-Leaves to others: which groups there are, and who should keep them (`groups.py`).
+Leaves to others: which groups there are, and who should keep them (`services/groups.py`).
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from .asking_groups import ask_groups
+from ..services.group_queries import ask_groups
 
 if TYPE_CHECKING:
-    from .gateway import Gateway
+    from ..gateway.gateway import Gateway
 
 _REPLICAS = """
     SELECT node, replicas.role, is_present, in_sync, lag_bytes, lag_s, health, ailments

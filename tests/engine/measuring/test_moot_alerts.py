@@ -12,8 +12,8 @@ from duckraft.engine.alerts.builtin import BUILT_IN
 from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.coordination.groups import GroupRecords
 from duckraft.engine.database import Database
-from duckraft.engine.gateway import machine
-from duckraft.engine.gateway.moot_alerts import moot_alerts
+from duckraft.engine.measuring import machine
+from duckraft.engine.measuring.moot_alerts import moot_alerts
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups

@@ -15,8 +15,8 @@ from ..transactions.transaction import State
 from .machine import ailments_of_machine
 
 if TYPE_CHECKING:
-    from .cluster import Cluster
-    from .gateway import Gateway
+    from ..gateway.gateway import Gateway
+    from ..services.cluster import Cluster
 
 _OF_ARCHIVE = ("archive_stale", "archive_failing", "archive_gap", "backup_overdue")
 _OF_STANDBY = ("standby_behind", "standby_failing")

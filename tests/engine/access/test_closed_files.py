@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.access import closed_files
 from duckraft.engine.errors import Error, ProgrammingError
-from duckraft.engine.gateway import closed_files
 from duckraft.engine.storage import duck
 
 

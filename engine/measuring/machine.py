@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from ..host.memory import free_share
 
 if TYPE_CHECKING:
-    from .gateway import Gateway
+    from ..gateway.gateway import Gateway
 
 Ailment = tuple[int, str]
 """What it takes off a hundred, which is perfect health, and what it is."""

@@ -12,9 +12,9 @@ import pytest
 from duckraft.engine.alerts.builtin import OF_CLUSTERS
 from duckraft.engine.alerts.conditions import Conditions
 from duckraft.engine.database import Database
-from duckraft.engine.gateway import group_replicas
-from duckraft.engine.gateway.asking_groups import ask_groups
-from duckraft.engine.gateway.sessions import Client
+from duckraft.engine.measuring import group_replicas
+from duckraft.engine.services.group_queries import ask_groups
+from duckraft.engine.services.sessions import Client
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 
 

@@ -11,28 +11,16 @@ is the turn of an entry in the log, in a database of its own the write lock.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from ..shards.names import table_on
 from ..storage import duck, interruption, settings
-from ..storage.checksum import Checksum, checksum
+from ..storage.checksum import Checksum, Checksums, TablePart, checksum
 
 if TYPE_CHECKING:
     from ..catalog.model import Table
-    from .gateway import Gateway
-
-
-class TablePart(NamedTuple):
-    """What a shard of the database has of a table. It sorts by the table's name."""
-
-    schema: str
-    table: str
-    shard: int
-
-
-Checksums = Mapping[TablePart, Checksum]
+    from ..gateway.gateway import Gateway
 
 
 class Moment:

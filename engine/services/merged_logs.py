@@ -14,7 +14,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from ..archive.records import Kind, Record, Stretch
 from ..archive.spool import FOLDER, Spool
@@ -27,8 +27,17 @@ from ..storage.log_clock import LogClock
 from ..transactions import records
 
 if TYPE_CHECKING:
+    from ..catalog.catalogs import Catalogs
     from ..transactions.store import ShardStore
-    from .gateway import Gateway
+    from ..transactions.transactions import Transactions
+
+
+class Archived(Protocol):
+    """What the merged logs need of the gateway."""
+
+    catalogs: Catalogs
+    transactions: Transactions
+    merged_logs: MergedLogs | None
 
 
 class MergedLogs:
@@ -37,7 +46,7 @@ class MergedLogs:
     sends = True
     """There is no other node that could."""
 
-    def __init__(self, gateway: Gateway, directory: Path) -> None:
+    def __init__(self, gateway: Archived, directory: Path) -> None:
         """Use `begin` or `resume`."""
         self._gateway = gateway
         self._directory = directory
@@ -60,16 +69,16 @@ class MergedLogs:
         gateway.merged_logs = self
 
     @classmethod
-    def begin(cls, gateway: Gateway, directory: Path) -> MergedLogs:
+    def begin(cls, gateway: Archived, directory: Path) -> MergedLogs:
         """Begin with what an open database does next. The caller holds its write lock."""
         merged = cls(gateway, directory)
         shutil.rmtree(merged._folder, ignore_errors=True)
         return merged
 
     @classmethod
-    def resume(cls, gateway: Gateway, directory: Path) -> None:
+    def resume(cls, gateway: Archived, directory: Path) -> None:
         """Go on in a database that is being opened, before its shards are, unless it is a copy. Raises errors.Error."""
-        spool = Spool(directory, gateway.catalog.archive.timeline)
+        spool = Spool(directory, gateway.catalogs.in_force.archive.timeline)
         if not spool.is_copy and spool.newest is not None:
             merged = cls(gateway, directory)
             merged._clock.pass_by(spool.newest.last)

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from ..planner.balancing import Reader
     from ..results.opening import WantsArrow
     from ..results.result import Result
+    from ..storage.checksum import Checksums
     from ..types import Parameters, Row
-    from .checksums import Checksums
     from .sessions import Client
 
 
