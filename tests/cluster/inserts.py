@@ -9,9 +9,10 @@ from __future__ import annotations
 import threading
 import time
 from array import array
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
+from functools import partial
 
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
@@ -73,7 +74,7 @@ class Client:
         try:
             while not self._over.is_set():
                 self.sent_s.append(time.monotonic())
-                told = self._insert(len(self.told))
+                told = attempt(partial(self._session.execute, self._sql, [self.number, len(self.told)]))
                 self.ended_s.append(time.monotonic())
                 self.told.append(told)
                 # The server that a client cannot reach is not helped by more attempts.
@@ -83,14 +84,16 @@ class Client:
         finally:
             self._session.close()
 
-    def _insert(self, n: int) -> Told:
-        try:
-            self._session.execute(self._sql, [self.number, n])
-        except Error as error:
-            if error.sqlstate not in LOST and not error.retryable:
-                raise
-            return Told.REFUSED if error.outcome_known else Told.UNKNOWN
-        return Told.ACKNOWLEDGED
+
+def attempt(insert: Callable[[], object]) -> Told:
+    """What a client knows after an insert. Raises the errors that no fault explains."""
+    try:
+        insert()
+    except Error as error:
+        if error.sqlstate not in LOST and not error.retryable:
+            raise
+        return Told.REFUSED if error.outcome_known else Told.UNKNOWN
+    return Told.ACKNOWLEDGED
 
 
 class Inserts:

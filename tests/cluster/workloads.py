@@ -23,14 +23,15 @@ from tests.isolation.clients import Execute, transaction
 from tests.isolation.history import Level
 
 from . import hermitage, inserts
-from .clients import LOST, Remote
+from .clients import LOST, Remote, Roaming
 from .groups import Groups
-from .inserts import Inserts
+from .inserts import Inserts, Told
 from .processes import PATIENCE_S, Cluster
 from .trouble import Tell, Trouble
 
 _ACCOUNTS = 32
 _KEY_SESSIONS = 4
+_LOADED_ROWS, _LOAD_PAUSE_S = 150_000, 0.5
 _TRANSACTIONS_PER_S = 400
 """More than a cluster makes of such that wait for each other: the time ends them."""
 
@@ -99,6 +100,33 @@ def _inserts(stage: Stage) -> Work:
 def audits(cluster: Cluster, stopped: Inserts) -> dict[str, inserts.Audit]:
     """What each node of a healthy cluster has of the inserts."""
     return {name: stopped.audit(node.ask(stopped.written)) for name, node in cluster.nodes.items()}
+
+
+def _loads(stage: Stage) -> Work:
+    """Bulk loads, large enough to be streamed and prepared by reference: each is there whole or not at all."""
+    stage.make("CREATE TABLE loaded (n BIGINT, id BIGINT, pad VARCHAR) SHARD BY HASH (id)")
+    sql = f"INSERT INTO loaded SELECT ?, range, md5(range::VARCHAR) FROM range({_LOADED_ROWS})"
+    told: list[Told] = []
+
+    def work(over: threading.Event) -> Audit:
+        with closing(Roaming(list(stage.urls.values()), 0.0)) as session:
+            while not over.wait(_LOAD_PAUSE_S):
+                told.append(inserts.attempt(partial(session.execute, sql, [len(told)])))
+        return audit
+
+    def audit() -> tuple[str, list[str]]:
+        allowed = {Told.ACKNOWLEDGED: {_LOADED_ROWS}, Told.REFUSED: {0}, Told.UNKNOWN: {0, _LOADED_ROWS}}
+        wrong = []
+        for name, node in stage.cluster.nodes.items():
+            counts = dict(node.ask("SELECT n, count(*) FROM loaded GROUP BY n"))
+            wrong += [
+                f"{name}: load {n}, {one.name.lower()}, has {counts.get(n, 0)} rows"
+                for n, one in enumerate(told)
+                if counts.get(n, 0) not in allowed[one]
+            ]
+        return ", ".join(f"{told.count(one)} {one.name.lower()}" for one in Told), wrong
+
+    return work
 
 
 def _bank(stage: Stage) -> Work:
@@ -211,6 +239,7 @@ def _hermitage(stage: Stage) -> Work:
 
 WORKLOADS: Mapping[str, Callable[[Stage], Work]] = {
     "inserts": _inserts,
+    "loads": _loads,
     "bank": _bank,
     "lists": _lists,
     "keys": _keys,
