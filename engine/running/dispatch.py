@@ -445,7 +445,12 @@ def _run_anew(context: Context, statement: Statement, parameters: Parameters) ->
     if statement.kind is StatementKind.EMPTY:
         return Result((), "")
     with permission.auditing(context, statement):
-        return _run_unknown(context, statement, parameters, is_hidden=is_hidden)
+        result = _run_unknown(context, statement, parameters, is_hidden=is_hidden)
+    if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_hidden:
+        from .dml.point.execution import accept_query  # Late: it needs sqlglot.
+
+        accept_query(context, sql)
+    return result
 
 
 def _run_transaction(context: Context, statement: Statement, parameters: Parameters) -> Result:

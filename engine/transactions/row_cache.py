@@ -116,7 +116,7 @@ class RowCache:
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
         """The row, None, INEXACT, or UNKNOWN for a miss."""
-        name = layout.name, _page_of(key)
+        name = layout.name, page_of(key)
         with self._lock:
             page = self._pages.get(name)
             if page is None or self._tables[layout.name].layout is not layout:
@@ -130,7 +130,7 @@ class RowCache:
 
     def load(self, layout: RowLayout, key: Key, *, expects_neighbors: bool = False) -> Row | None:
         """Read a row from DuckDB, and keep it. Raises errors.Error."""
-        name = layout.name, _page_of(key)
+        name = layout.name, page_of(key)
         with self._lock:
             self.misses += 1
             table = self._table(layout)
@@ -153,6 +153,16 @@ class RowCache:
                 if not is_whole:
                     self._store(self._pages.setdefault(name, _Page()), key, row)
         return row
+
+    def note_miss(self) -> bool:
+        """Count a miss that may not be followed by `load`; whether cached rows are likely to stay for a while."""
+        with self._lock:
+            self.misses += 1
+            return self._is_settled
+
+    @property
+    def _is_settled(self) -> bool:
+        return self.misses - self._misses_at_clear > _SETTLED_MISSES
 
     def verify(self, layout: RowLayout, key: Key) -> None:
         """Compare what is cached for a key with DuckDB's row. Raises errors.Error."""
@@ -182,7 +192,7 @@ class RowCache:
     def _follow(self, layout: RowLayout, rows: Mapping[Key, Row | None]) -> None:
         self._table(layout)
         for key, row in rows.items():
-            if (page := self._pages.get((layout.name, _page_of(key)))) is not None:
+            if (page := self._pages.get((layout.name, page_of(key)))) is not None:
                 self._store(page, key, row)
 
     def _table(self, layout: RowLayout) -> _Table:
@@ -200,8 +210,11 @@ class RowCache:
     def _page_pays(self, table: _Table, name: tuple[str, Key]) -> bool:
         """Whether it is cheap and there is room, or its single rows have already cost as much as all of it."""
         row_s, page_s = table.cost_s
-        is_settled = self.misses - self._misses_at_clear > _SETTLED_MISSES
-        if is_settled and 0 < row_s >= page_s / _CHEAP_PAGE and self.size_bytes < self.limit_bytes * 0.9:
+        if (
+            self._is_settled
+            and 0 < row_s >= page_s / _CHEAP_PAGE
+            and self.size_bytes < self.limit_bytes * 0.9
+        ):
             return True
         return name in self._pages and len(self._pages[name].rows) * row_s >= page_s
 
@@ -261,7 +274,8 @@ class RowCache:
             self.size_bytes -= self._pages.popitem(last=False)[1].size_bytes
 
 
-def _page_of(key: Key) -> Key:
+def page_of(key: Key) -> Key:
+    """The page that has a key."""
     last = key[-1]
     return (*key[:-1], last >> PAGE_BITS) if type(last) is int else key
 

@@ -105,10 +105,22 @@ def _template(pick):
     row = f"({', '.join(f'{{{name}}}' for name in key + some)})"
     insert = f"INSERT INTO {table} ({', '.join(key + some)}) VALUES {row}"
     output = pick.choice(["*", ", ".join(some), f"{one.upper()} AS x, {key[0].upper()}"])
+    last = key[-1]
+    several = [f"{last} IN ({{{last}}}, {{{last}}}, {{{last}}})", f"{last} BETWEEN {{{last}}} AND {{{last}}}"]
+    several = where.replace(f"{last} = {{{last}}}", pick.choice(several))
+    whole_key = ", ".join(f"{name}{pick.choice(['', ' DESC'])}" for name in key)
+    of_several = [
+        f"SELECT {output} FROM {table} WHERE {several}",
+        f"SELECT {', '.join(key + some)} FROM {table} WHERE {several} ORDER BY {one} DESC, {whole_key} LIMIT 2",
+        f"SELECT DISTINCT {one} FROM {table} WHERE {several} ORDER BY {one}",
+        f"SELECT count(*), COUNT({one.upper()}), min({one}) AS least, max({one}) FROM {table} WHERE {several}",
+        f"SELECT sum({one}), CAST(sum({last}) AS SMALLINT) FROM {table} WHERE {several}",
+    ]
     returning = pick.choice(["", "", f" RETURNING {output}"])
     sql = pick.choice(
         [
             *[f"SELECT {output} FROM {table} WHERE {where}"] * 2,
+            *pick.sample(of_several, 3),
             *[f"UPDATE {table} SET {one} = {value} WHERE {where}{returning}"] * 2,
             *[f"DELETE FROM {table} WHERE {where}{returning}"] * 2,
             insert + returning,
@@ -158,7 +170,8 @@ def _other(pick, state):
 def _outcome(session, sql, parameters=None):
     try:
         result = session.execute(sql, parameters)
-        return result.tag, result.columns, sorted(map(repr, result.fetchall()))
+        rows = list(map(repr, result.fetchall()))
+        return result.tag, result.columns, rows if "ORDER BY" in sql else sorted(rows)
     except Error as error:
         # Two rows may fail on two shards, and either is reported.
         return error.sqlstate[:2] if "), (" in sql else error.sqlstate

@@ -1,5 +1,7 @@
 """Compiles the shape of a point statement: a SELECT, UPDATE or DELETE by the whole primary key, or INSERT … VALUES.
 
+A SELECT may name several keys, by IN or BETWEEN on one column of the key.
+
 Promises: a clause that is not understood makes the statement unsupported. That DuckDB accepts it is not checked.
 """
 
@@ -7,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import field
+from typing import Any
 
 from sqlglot import exp
 
@@ -17,12 +20,20 @@ from ....sql.fingerprint import number_parameters, with_literals
 from ....sql.names import folded
 from ....types import Column
 from ..shapes import markers_of, parameter_count
-from .expressions import NULL, Compiler, Evaluate
+from .expressions import NULL, Arguments, Compiler, Evaluate
+from .row_sets import RowSet, aggregate_of, comparable
 from .tables import PointTable, parsed, scope_of
-from .values import UnsupportedError
+from .values import SIGNED, UnsupportedError
+
+Values = Callable[[Arguments], Sequence[Any]]
+Describe = Callable[[str], list[Column]]
+"""Gives the columns of a query."""
+
+MOST_READ_KEYS = 256
+"""DuckDB is faster for a query of more."""
 
 _CLAUSES: dict[type, tuple[str, ...]] = {
-    exp.Select: ("expressions", "from_", "where", "limit"),
+    exp.Select: ("expressions", "from_", "where", "limit", "order", "distinct"),
     exp.Update: ("this", "expressions", "where", "returning"),
     exp.Delete: ("this", "where", "returning"),
     exp.Insert: ("this", "expression", "conflict", "returning"),
@@ -39,6 +50,8 @@ class PointPlan:
     columns, output: the result, and the positions of its values. fixed: the literals that must be as they were, by
     their numbers. is_zoned: whether it is right only in the time zone UTC. checks_keys: whether an INSERT can violate a
     constraint that spans shards. has_plain_output: whether Arrow made of the result's values is that of DuckDB.
+    spread: in a query of several keys, the position of the column that tells them apart, and what gives its values.
+    row_set: what makes the result of such a query.
     """
 
     table: PointTable
@@ -54,10 +67,12 @@ class PointPlan:
     fixed: dict[int, str] = field(default_factory=dict)
     is_zoned: bool = False
     checks_keys: bool = False
+    spread: tuple[int, Values] | None = None
+    row_set: RowSet = field(default_factory=RowSet)
 
 
 def compile_shape(
-    shape: str, literals: Sequence[str], find: Callable[[tuple[str, ...]], PointTable]
+    shape: str, literals: Sequence[str], find: Callable[[tuple[str, ...]], PointTable], describe: Describe
 ) -> PointPlan:
     """find: gives the table of a name. Raises UnsupportedError."""
     markers = markers_of(shape, literals)
@@ -84,7 +99,12 @@ def compile_shape(
         _where(plan, compiler, root)
     if isinstance(root, exp.Update):
         _assignments(plan, compiler, root)
-    _output(plan, compiler, root)
+    if plan.spread is not None and any(item.find(exp.AggFunc) for item in root.expressions):
+        _aggregates(plan, compiler, root, describe)
+    else:
+        _output(plan, compiler, root)
+    if isinstance(root, exp.Select):
+        _arrangement(plan, compiler, root)
     plan.has_plain_output = are_exact(plan.columns, [])
     plan.fixed = {at: one for at, one in enumerate(literals) if at + count not in compiler.used}
     plan.is_zoned |= compiler.is_zoned
@@ -161,10 +181,67 @@ def _where(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
             if at < width and at not in key:
                 key[at] = compiler.operand(sides[1], kind)
                 continue
+        is_set = isinstance(condition, exp.In | exp.Between) and isinstance(condition.this, exp.Column)
+        if is_set and plan.verb == "SELECT" and plan.spread is None:
+            at, kind = compiler.column(condition.this)
+            if at < width and at not in key:
+                key[at], plan.spread = NULL.evaluate, (at, _key_values(compiler, condition, kind))
+                continue
         plan.filters.append(compiler.condition(condition))
     if not key or len(key) < width:
         raise UnsupportedError(_NO_POINT)
     plan.rows = [[key[at] for at in range(width)]]
+
+
+def _key_values(compiler: Compiler, condition: exp.Expr, kind: str) -> Values:
+    """The values that IN or BETWEEN allow for a column of the primary key, each once."""
+    _require(condition, type(condition), "this", "expressions", "low", "high")
+    nodes = condition.expressions or [condition.args.get("low"), condition.args.get("high")]
+    if not all(node and not node.find(exp.Column, exp.Predicate) for node in nodes):
+        raise UnsupportedError(_NO_POINT)
+    operands = [compiler.operand(node, kind) for node in nodes]
+    if isinstance(condition, exp.In) and len(operands) <= MOST_READ_KEYS:
+        return lambda arguments: list(dict.fromkeys([value(arguments, ()) for value in operands]))
+    if isinstance(condition, exp.In) or kind.removeprefix("U") not in SIGNED:
+        raise UnsupportedError(_NO_POINT)
+
+    def between(arguments: Arguments) -> range:
+        low, high = (value(arguments, ()) for value in operands)
+        if low is None or high is None or high - low >= MOST_READ_KEYS:
+            raise UnsupportedError(_NO_POINT)
+        return range(low, high + 1)
+
+    return between
+
+
+def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: Describe) -> None:
+    if any(item.alias.isdigit() for item in root.expressions):  # It may stand for a literal.
+        raise UnsupportedError("an alias is a string")
+    plan.row_set.aggregates = [aggregate_of(compiler, item.unalias()) for item in root.expressions]
+    listed = ", ".join(map(compiler.written, root.expressions))
+    plan.columns = describe(f"SELECT {listed} {compiler.written(root.args['from_'])}")
+    plan.is_zoned |= any("TIME ZONE" in column.type for column in plan.columns)
+
+
+def _arrangement(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
+    """DISTINCT, ORDER BY and LIMIT, over plain columns."""
+    row_set, order, distinct = plan.row_set, root.args.get("order"), root.args.get("distinct")
+    if (limit := root.args.get("limit")) is not None:
+        count = compiler.written(_require(limit, exp.Limit, "expression").expression)
+        if not count.isdigit() or not int(count):
+            raise UnsupportedError(_NO_POINT)
+        row_set.limit = int(count)
+    if (order or distinct) and (row_set.aggregates or any(item.alias for item in root.expressions)):
+        raise UnsupportedError("only DuckDB can sort by aliases or aggregates")
+    for one in _require(order, exp.Order, "expressions").expressions if order else ():
+        _require(one, exp.Ordered, "this", "desc", "nulls_first")
+        row_set.order.append((comparable(compiler, one.this), bool(one.args.get("desc"))))
+    if distinct is not None:
+        _require(distinct, exp.Distinct)
+        selected = {comparable(compiler, item) for item in root.expressions}
+        if not selected.issuperset(at for at, _ in row_set.order):
+            raise UnsupportedError("it sorts by a column that DISTINCT has removed")
+        row_set.is_distinct = True
 
 
 def _assignments(plan: PointPlan, compiler: Compiler, node: exp.Expr) -> None:
@@ -176,10 +253,6 @@ def _assignments(plan: PointPlan, compiler: Compiler, node: exp.Expr) -> None:
 
 
 def _output(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
-    if (limit := root.args.get("limit")) is not None:
-        count = compiler.written(_require(limit, exp.Limit, "expression").expression)
-        if not count.isdigit() or not int(count):
-            raise UnsupportedError(_NO_POINT)
     listed = root if isinstance(root, exp.Select) else root.args.get("returning")
     for item in listed.expressions if listed else ():
         is_star = isinstance(item, exp.Star) and not any(item.args.values())

@@ -6,6 +6,7 @@ changed nothing, and holds no lock that DuckDB's path would not take. `try_point
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
@@ -25,7 +26,7 @@ from ....storage.returning import Texts
 from ....storage.row_writes import Key
 from ....storage.settings import without_time
 from ....transactions.memtable import FLUSH_BYTES
-from ....transactions.row_cache import INEXACT
+from ....transactions.row_cache import INEXACT, page_of
 from ....transactions.transaction import State, Transaction
 from ....transactions.write_set import UNKNOWN, WriteSet
 from ....types import Parameters, Row
@@ -35,7 +36,7 @@ from ..drawn_values import keys_drawn
 from ..pinned_keys import MOST_KEYS
 from ..returning import wants_exact
 from ..round_robin import MOST_ROWS, Turns
-from ..shapes import WriteShapes
+from ..shapes import LONGEST_TEXT, WriteShapes
 from ..write_target import WriteTarget
 from .compiler import PointPlan
 from .expressions import Arguments
@@ -48,6 +49,8 @@ _CACHE_BYTES_MAX = 1 << 30
 """All row caches together take an eighth of `memory_limit`, and at most so much."""
 _MISSES_PER_SHARD = 2
 """A list of rows that needs more lookups in DuckDB is faster there."""
+_KEY_SET = re.compile(r"(?i)\b(?:between|in)\b")
+_MORE_THAN_ROWS = re.compile(r"(?i)\b(?:join|group|over)\b|\(\s*(?:select|from)\b")
 
 _Write = tuple[int, Key, Row | None, Iterable[int] | None]
 """A shard, and the arguments of `WriteSet.put`."""
@@ -120,6 +123,12 @@ def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
         context.gateway.shared(PointPlans).accept(found[0], draws_keys=draws_keys)
 
 
+def accept_query(context: Context, sql: str) -> None:
+    """As `accept`, for a query that was planned. Most are no candidates, and would only displace those."""
+    if len(sql) <= LONGEST_TEXT and _KEY_SET.search(sql) and not _MORE_THAN_ROWS.search(sql):
+        accept(context, sql)
+
+
 def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
     """Run a known INSERT with its serial keys written out, which may make it a point statement; None for any other."""
     found, transactions = lately(statement.written), context.connections.transactions
@@ -151,7 +160,7 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
     settings = context.connections.deviating(context.gateway.settings_version)
     if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
         return "the session has macros or settings that may change its meaning"
-    if plan.output and (context.kept or _needs_arrow(context, plan, sql)):
+    if plan.columns and (context.kept or _needs_arrow(context, plan, sql)):
         return "the session wants the result in a form that only DuckDB gives"
     transactions = context.connections.transactions
     watches = transactions.shared.watches
@@ -178,13 +187,15 @@ def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
 
 
 class _Unread(list[Row]):
-    """At most one row, as a `RowSource`: a client that asks for Arrow then has DuckDB run the query."""
+    """Rows as a `RowSource`: a client that asks for Arrow then has DuckDB run the query."""
 
     def fetchall(self) -> list[Row]:
-        return [self.pop()] if self else []
+        return self.fetchmany(len(self))
 
     def fetchmany(self, size: int) -> list[Row]:
-        return self.fetchall() if size else []
+        rows = self[:size]
+        del self[:size]
+        return rows
 
 
 class _Execution:
@@ -208,29 +219,98 @@ class _Execution:
         plan, transaction = self._plan, self._transactions.current
         arguments.append(time.time())
         key = tuple([value(arguments, ()) for value in plan.rows[0]])
-        number, _ = plan.table.place(key)
+        if plan.spread is None:
+            numbers: Sequence[int] = (plan.table.place(key)[0],)
+        else:
+            at, values = plan.spread
+            keys = [(*key[:at], value, *key[at + 1 :]) for value in values(arguments)]
+            numbers = [plan.table.place(one)[0] for one in keys]
         if transaction is not None:
-            if number in transaction.writers:
+            if transaction.writers and not transaction.writers.keys().isdisjoint(numbers):
                 raise UnsupportedError
             self._transactions.lock_catalog(reads=True)
-        if not (gate := self._transactions.shared.gate).quiet:
-            self._before_waiting()
-            with gate.snapshot(()):  # The session may have seen that commit on another shard.
-                pass
         try:
-            row = self._lookup(transaction, number, key)
+            if plan.spread is None:
+                row = self._read_one(transaction, numbers[0], key)
+                is_match = not plan.filters or self._matches(arguments, row)
+                rows = [tuple([row[at] for at in plan.output])] if is_match and row else []
+            else:
+                found = self._read_many(transaction, list(zip(numbers, keys, strict=True)))
+                if plan.filters:
+                    found = [row for row in found or [None] if self._matches(arguments, row)]
+                rows = plan.row_set.result([row for row in found if row], plan.output)
+                numbers = sorted(set(numbers))
         except ProgrammingError:
             raise UnsupportedError from None
         if self._context.gateway.catalog is not self._catalog:  # A query takes no lock that keeps DDL away.
             raise UnsupportedError
-        is_match = not plan.filters or self._matches(arguments, row)
-        rows = [tuple([row[at] for at in plan.output])] if is_match and row else []
         execution = self._context.execution
-        execution.tier, execution.shards = Tier.ROUTE, (number,)
+        execution.tier, execution.shards = Tier.SPLIT if numbers[1:] else Tier.ROUTE, tuple(numbers)
         execution.was_known = execution.is_point = True
         if self._waits and not plan.has_plain_output:
             return Result(plan.columns, "SELECT", source=_Unread(rows))
         return Result(plan.columns, "SELECT", rows=rows, kept_rows=len(rows))
+
+    def _read_one(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
+        if not (gate := self._transactions.shared.gate).quiet:
+            self._before_waiting()
+            with gate.snapshot(()):  # The session may have seen that commit on another shard.
+                pass
+        return self._lookup(transaction, number, key)
+
+    def _read_many(
+        self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
+    ) -> list[Row | None]:
+        """The rows of keys on their shards, all as of one moment."""
+        if not places or any(None in key for _, key in places):
+            raise UnsupportedError
+        rows = self._cached_rows(transaction, places)
+        if self._context.own_settings.get(FAST_PATH) == "verify":
+            for number, key in places:
+                self._lookup(transaction, number, key)
+        if missed := [place for place, row in zip(places, rows, strict=True) if row is UNKNOWN]:
+            self._before_waiting()
+            self._fill(missed)
+            rows = self._cached_rows(transaction, places)
+        if any(row is UNKNOWN or row is INEXACT for row in rows):
+            raise UnsupportedError
+        return rows
+
+    def _cached_rows(
+        self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
+    ) -> list[Row | None]:
+        """What memory has of these rows while no commit becomes visible; UNKNOWN for the others."""
+        layout, shared = self._plan.table.layout, self._transactions.shared
+        own, gate = transaction.write_sets if transaction else {}, shared.gate
+
+        def read(number: int, key: Key) -> Row | None:
+            row = own[number].get(layout, key) if number in own else UNKNOWN
+            return shared.stores[number].memtable.get(layout, key) if row is UNKNOWN else row
+
+        commits = gate.commits
+        if gate.quiet:
+            rows = [read(*place) for place in places]
+            if gate.commits == commits:
+                return rows
+        self._before_waiting()
+        with gate.snapshot(()):
+            return [read(*place) for place in places]
+
+    def _fill(self, missed: Sequence[tuple[int, Key]]) -> None:
+        """Read the pages of these keys, unless that would take longer than DuckDB's query, or be in vain."""
+        pages = {(number, page_of(key)): (number, key) for number, key in missed}
+        caches = {number: self._transactions.shared.stores[number].memtable.cache for number, _ in pages}
+        are_settled = [cache.note_miss() for cache in caches.values()]
+        if not all(are_settled) or len(pages) > _MISSES_PER_SHARD * len(caches):
+            raise UnsupportedError
+        for number, key in pages.values():
+            self._limit_cache(number)
+            caches[number].load(self._plan.table.layout, key, expects_neighbors=len(missed) > len(pages))
+
+    def _limit_cache(self, number: int) -> None:
+        most_bytes, stores = _CACHE_SHARE * _CACHE_BYTES_MAX, self._transactions.shared.stores
+        memory_bytes = min(limit_bytes(self._context.connections) or most_bytes, most_bytes)
+        stores[number].memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
 
     def write(self, bindings: Sequence[list[Any]], sql: str, parameters: Parameters) -> Result:
         plan, transactions = self._plan, self._transactions
@@ -391,9 +471,7 @@ class _Execution:
             self._misses += 1
             if self._misses > _MISSES_PER_SHARD * len(self._context.execution.shards or (number,)):
                 raise UnsupportedError
-            most_bytes = _CACHE_SHARE * _CACHE_BYTES_MAX
-            memory_bytes = min(limit_bytes(self._context.connections) or most_bytes, most_bytes)
-            memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
+            self._limit_cache(number)
             row = cache.load(layout, key, expects_neighbors=self._is_list)
         elif self._context.own_settings.get(FAST_PATH) == "verify":
             self._before_waiting()

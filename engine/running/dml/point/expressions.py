@@ -26,7 +26,22 @@ Arguments = Sequence[Any]
 """The parameters of a statement, the values of its literals, and last its time."""
 Evaluate = Callable[[Arguments, Row], Any]
 
-FUNCTIONS = frozenset({"+", "-", "*", "now", "get_current_timestamp", "length", "unnest"})
+FUNCTIONS = frozenset(
+    {
+        "+",
+        "-",
+        "*",
+        "now",
+        "get_current_timestamp",
+        "length",
+        "unnest",
+        "count",
+        "count_star",
+        "sum",
+        "min",
+        "max",
+    }
+)
 """What a user's macro could replace."""
 
 _COMPARISONS = {

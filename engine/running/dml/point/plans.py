@@ -17,6 +17,8 @@ from ....gateway.gateway import Gateway
 from ....lazy import dataclass
 from ....sql.fingerprint import with_literals
 from ....sql.statement import Statement
+from ....storage import duck
+from ....types import Column
 from ..events import has_triggers
 from ..keys.row_changes import change_of
 from ..shapes import CAPACITY, LONGEST_TEXT
@@ -66,7 +68,7 @@ class PointPlans:
     def compile(self, shape: str, literals: Sequence[str]) -> PointPlan | str:
         """A plan, or the reason why there is none. Raises errors.Error."""
         try:
-            plan = compile_shape(shape, literals, partial(self._table, self._current()))
+            plan = compile_shape(shape, literals, partial(self._table, self._current()), self._describe)
         except (UnsupportedError, ProgrammingError) as error:  # The table may have been dropped just now.
             return str(error)
         except RecursionError:
@@ -81,6 +83,10 @@ class PointPlans:
         if plan.checks_keys and (plan.verb != "INSERT" or plan.resolves_conflicts or plan.rows[1:]):
             return "it can violate a foreign key, or a unique key that spans shards"
         return plan
+
+    def _describe(self, query: str) -> list[Column]:
+        with self._gateway.asking(about_rows=False) as connection:
+            return [Column(*row[:2]) for row in duck.rows(connection, f"DESCRIBE {query}")]
 
     def _current(self) -> _Known:
         known, version = self._known, self._gateway.catalog.version
