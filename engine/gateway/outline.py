@@ -18,13 +18,14 @@ from ..errors import DataError, Error
 from ..lazy import dataclass
 from ..shards.definitions import constraints_of, linked_tables
 from ..shards.elsewhere import defining_table
-from ..shards.states import STATE, check_has_no_states
+from ..shards.states import check_has_no_states
 from ..sql.constraints import columns_at, cut_foreign_keys, without_foreign_keys
 from ..sql.insert import CopyParts, parse_copy
 from ..sql.lexer import significant
 from ..sql.names import name_at
 from ..sql.split import split_script
 from ..storage import duck
+from ..storage.state_types import STATE
 from ..storage.text_files.small import read_script
 from ..types import Column, quote_identifier, quote_string
 from .gateway import Gateway

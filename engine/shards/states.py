@@ -9,15 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
-from typing import Any
 
 from ..catalog.model import Table
 from ..errors import NotSupportedError
 from ..sql.lexer import Kind, significant
 from ..storage import duck
+from ..storage.state_types import STATE, value_type
 from ..types import Column, Parameters, quote_identifier
-
-STATE = "AGGREGATE_STATE"
 
 
 def has_states(columns: Sequence[Column]) -> bool:
@@ -55,7 +53,7 @@ def as_values(
     ]
     duck.guarded(connection.fetchall)
     return tuple(
-        replace(column, type=_of_values(kind)) if _is_state(column) else column
+        replace(column, type=value_type(kind)) if _is_state(column) else column
         for column, kind in zip(columns, types, strict=True)
     )
 
@@ -66,28 +64,6 @@ def cast_list(columns: Sequence[Column]) -> str:
     return ", ".join(
         f"CAST({name} AS {one.type}) AS {name}" for name, one in zip(names, columns, strict=True)
     )
-
-
-def _of_values(kind: Any) -> str:
-    """The text of a type of DuckDB's client, without the name that hides what it is."""
-    if STATE not in str(kind):
-        return str(kind)
-    parts = kind.children if kind.id in ("list", "array", "struct", "map", "decimal") else []
-    match kind.id:
-        case "list" | "array":
-            return f"{_of_values(parts[0][1])}[{''.join(str(size) for _, size in parts[1:])}]"
-        case "struct":
-            return (
-                f"STRUCT({', '.join(f'{quote_identifier(name)} {_of_values(one)}' for name, one in parts)})"
-            )
-        case "map" | "decimal":
-            return f"{kind.id.upper()}({', '.join(_of_values(one) for _, one in parts)})"
-        case "enum" | "union" | "tuple":
-            raise NotSupportedError(
-                f"cannot store an aggregate state of type {kind.id.upper()} in a table",
-                hint="Cast the values to VARCHAR before aggregating them.",
-            )
-    return str(kind.id).upper()
 
 
 def pattern_of(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:
@@ -119,8 +95,8 @@ def typed_nulls_of(connection: duck.Connection, table: str) -> dict[str, str]:
 
 def creating(create_sql: str, table: str, nulls: Mapping[str, str]) -> list[str]:
     """Statements in the place of DuckDB's own text of a table, which it cannot run. nulls: its `typed_nulls`."""
-    for one in reversed(significant(create_sql)):
-        if one.text == STATE:
+    for before, one in reversed(list(pairwise(significant(create_sql)))):
+        if one.text == STATE and before.text not in ("(", ",", "."):  # There it is a name.
             create_sql = f"{create_sql[: one.start]}INTEGER{create_sql[one.end :]}"
     return [
         create_sql,

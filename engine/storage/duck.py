@@ -27,7 +27,7 @@ from .. import errors
 from ..forking import stays_here
 from ..lazy import regex
 from ..types import Column, Parameters, quote_identifier
-from . import interruption, long_intervals, views
+from . import interruption, long_intervals, state_types, views
 
 if TYPE_CHECKING:
     import duckdb
@@ -377,7 +377,7 @@ _EXTENSIONS = frozenset({"hugeint", "uhugeint", "boolean", "uuid", "bit", "time 
 
 
 def _for_exact_arrow(relation: Relation) -> Relation:
-    """The relation with the plain values in place of such states. Raises NotSupportedError where they are nested.
+    """The relation with the plain values in place of such states.
 
     It fails for an interval that Arrow would change.
     """
@@ -386,12 +386,9 @@ def _for_exact_arrow(relation: Relation) -> Relation:
         return relation
     columns = []
     for number, (name, kind) in enumerate(zip(relation.columns, kinds, strict=True), 1):
-        if _has_such_state(kind) and kind.id not in _EXTENSIONS:
-            raise errors.NotSupportedError(
-                f'cannot convert the aggregate states nested in "{name}" to Arrow',
-                hint="Select each state as a separate column.",
-            )
-        value = f"CAST(#{number} AS {kind.id})" if _has_such_state(kind) else f"#{number}"
+        value = (
+            f"CAST(#{number} AS {state_types.value_type(kind)})" if _has_such_state(kind) else f"#{number}"
+        )
         if long_intervals.has_intervals(kind):
             value = long_intervals.checked(value, kind)
         columns.append(f"{value} AS {quote_identifier(name)}")

@@ -194,9 +194,9 @@ def _joined(waiting: list[pa.RecordBatch]) -> pa.RecordBatch:
     return whole
 
 
-def parts(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
-    """The batch in slices that are small enough for a chunk."""
-    count = min(batch.num_rows, -(-batch.nbytes // CHUNK_BYTES))
+def parts(batch: pa.RecordBatch, most_bytes: int = 0) -> Iterator[pa.RecordBatch]:
+    """The batch in slices that are small enough for a chunk, or of about `most_bytes`."""
+    count = min(batch.num_rows, -(-batch.nbytes // (most_bytes or CHUNK_BYTES)))
     if count <= 1:
         yield batch
         return

@@ -110,7 +110,7 @@ class Wire:
         more: follows `data` with nothing in between, without being copied.
         """
         with self._sending:
-            left = [memoryview(piece) for piece in (self._unsent + data, *more)]
+            left = [memoryview(piece) for piece in (self._unsent + data, *more) if len(piece)]
             try:
                 while left:
                     if sent := self._send_some(left):

@@ -63,6 +63,8 @@ _CASTS = b'{"casts": true, '
 """How that of one begins whose rows are to come as `engine/results/lossless.py` says."""
 _STARTED_S = 10.0
 """How long a client of another node waits for this node's server, which may be about to start."""
+_LOAD_WINDOW_BYTES = 3 << 20
+"""Less than `Limits.inbox_bytes`: a stalled load waits for a reply, and its cancel request is still read."""
 _LINE_BYTES_MAX = 256 << 20
 """Clients of PostgreSQL send longer statements than those of the line protocol may."""
 
@@ -163,6 +165,8 @@ class NodeSession(RemoteSession):
         self.whose = ""
         self.place = ""
         self._exchange: dict[str, Any] | None = None
+        self._unconfirmed_bytes: int | None = None
+        """During a load: those that were sent since the other end last said that it has taken all."""
 
     def execute(
         self,
@@ -189,6 +193,12 @@ class NodeSession(RemoteSession):
         """Send some rows ahead: the next statement reads all of them as the table HANDED_IN. None: forget them."""
         if rows is None:
             self.set_aside()  # Else both ends might wait for the other one to read.
+            self._unconfirmed_bytes = None
+        elif self._unconfirmed_bytes is not None:
+            if self._unconfirmed_bytes and self._unconfirmed_bytes + rows.nbytes > _LOAD_WINDOW_BYTES:
+                self._exchanging({"load": "confirm"}, "SELECT 1", None)
+                self._unconfirmed_bytes = 0
+            self._unconfirmed_bytes += rows.nbytes
         frames = self._wire.takes_frames
         # LZ4 costs more than it saves in a frame, unless a single huge value would not fit otherwise.
         compresses = rows is not None and (not frames or rows.nbytes > _LINE_BYTES_MAX // 2)
@@ -212,9 +222,11 @@ class NodeSession(RemoteSession):
     def begin_load(self, sql: str, parameters: Parameters) -> None:
         """Start a statement there that reads the rows handed in so far, and all that follow. Raises errors.Error."""
         self._exchanging({"load": "begin"}, sql, parameters)
+        self._unconfirmed_bytes = 0
 
     def end_load(self) -> int:
         """All rows were handed in. Returns how many the statement has written, or raises its errors.Error."""
+        self._unconfirmed_bytes = None
         return int(self._exchanging({"load": "end"}, "SELECT 1", None)[0][0])
 
     def release(self) -> str:
@@ -303,6 +315,9 @@ class NodeConnection(LinesConnection):
         """Run one statement of a request, over the rows that came ahead if it reads them. Raises errors.Error."""
         if request.exchange == {"load": "end"}:
             return self._end_load()
+        if request.exchange == {"load": "confirm"}:
+            self._running_load().check()
+            return Result((), "LOAD")
         if self._load is not None:
             self._forget_rows()
         if request.exchange == {"load": "begin"}:
@@ -327,11 +342,15 @@ class NodeConnection(LinesConnection):
         )
         return Result((), "LOAD")
 
-    def _end_load(self) -> Result:
+    def _running_load(self) -> LoadStream:
         if self._load is None:
             raise transaction_lost()
+        return self._load
+
+    def _end_load(self) -> Result:
+        load = self._running_load()
         try:
-            return Result([Column("rows", "BIGINT")], "LOAD", rows=[(self._load.finish(),)])
+            return Result([Column("rows", "BIGINT")], "LOAD", rows=[(load.finish(),)])
         finally:
             self._forget_rows()
 

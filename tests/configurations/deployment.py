@@ -89,7 +89,7 @@ class Deployment:
             elif configuration is Configuration.DISTRIBUTED:
                 groups = {name: stack.enter_context(Database.open(shards=2, threads=1)) for name in _GROUPS}
                 stack.enter_context(linked_groups(self.engine, groups))
-            self._background = set(self.engine.services.sessions.members())
+            self._background = set(self.engine.gateway.sessions.members())
             self._empty = _schema(self.engine)
             self._roles = self.engine.catalog.access.roles
             self._filled: _Snapshot | None = None
@@ -123,8 +123,8 @@ class Deployment:
         """Close those that a test has opened, which rolls their transactions back and releases their locks."""
         if isinstance(self.database, ServedDatabase):
             self.database.disconnect()
-            until(lambda: not self.engine.services.sessions.members())
-        sessions = set(self.engine.services.sessions.members()) - self._background
+            until(lambda: not self.engine.gateway.sessions.members())
+        sessions = set(self.engine.gateway.sessions.members()) - self._background
         for session in sessions:
             session.cancel()  # All of them first: one may wait for a lock that another holds.
         for session in sessions:

@@ -158,7 +158,7 @@ class Overlay:
             copy = self._new_table()
             columns = make_like(self._connection, copy, query)
             if has_states(columns):  # They travel as their values, which the INSERT casts back.
-                columns = as_values(self._connection, copy, columns)
+                columns = list(as_values(self._connection, copy, columns))
                 query = f"SELECT {cast_list(columns)} FROM ({query})"
             if not can_be_carried(columns, {}):
                 raise _not_carried(table)

@@ -29,6 +29,7 @@ from ...results.opening import exactly
 from ...results.result import Result
 from ...shards.elsewhere import empty_table, numbered_view
 from ...shards.names import user_table
+from ...shards.states import has_states
 from ...sql.lexer import significant
 from ...sql.parameters import parameters_in
 from ...storage import duck
@@ -221,7 +222,9 @@ class RemoteParticipant:
             else:
                 columns = [Column(f"c{at}", one.type) for at, one in enumerate(result.columns)]
                 table = result.fetch_arrow_table().rename_columns([one.name for one in columns])
-                casts = ", ".join(f"CAST({one.name} AS {one.type})" for one in columns)
+                casts = ", ".join(
+                    one.name if has_states([one]) else f"CAST({one.name} AS {one.type})" for one in columns
+                )
                 with arriving(connections.gateway, ROWS_NAME, table.schema, table.to_batches()):
                     _, rows = run_returning(
                         connections.gateway, f"SELECT {casts} FROM {ROWS_NAME}", None, wants

@@ -27,7 +27,7 @@ def test_the_log_makes_them_again_and_an_export_says_why_it_cannot(tmp_path: Pat
 GROUPS = "SHARD BY HASH (k) ON GROUPS (east, west)"
 STATES = (
     "SELECT x % 7 AS k, x % 2 AS odd, sum(x) EXPORT_STATE AS s, quantile_cont(x, 0.25) EXPORT_STATE AS q,"
-    " [avg(x) EXPORT_STATE] AS l FROM {} GROUP BY ALL"
+    " [sum(x) EXPORT_STATE] AS l FROM {} GROUP BY ALL"
 )
 FINAL = "finalize(s), finalize(q), finalize(l[1])"
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -15,6 +17,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.results.lossless import lossless
 from duckraft.engine.results.opening import exactly
+from duckraft.engine.running.distributed.connections.load_stream import LoadStream
 from duckraft.engine.services.sessions import Client
 from duckraft.engine.storage.log_clock import LogClock
 from duckraft.proxy.client.session import RemoteSession
@@ -26,6 +29,7 @@ from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSession, NodeSessions
 from duckraft.proxy.server import Address
+from tests.engine.replication.in_process import wait_for
 from tests.proxy.serving import Serving, serving
 
 pytestmark = pytest.mark.slow
@@ -98,6 +102,11 @@ def begin_load(session: NodeSession) -> None:
     session.begin_load(INSERT, None)
 
 
+def hand_in_forever(session: NodeSession, rows: pa.RecordBatch) -> None:
+    while True:
+        session.hand_in(rows)
+
+
 def test_rows_are_streamed_into_a_statement_that_is_running(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         begin_load(session)
@@ -107,14 +116,28 @@ def test_rows_are_streamed_into_a_statement_that_is_running(serving_pair: Pair) 
         assert session.execute("SELECT sum(a) FROM t").fetchall() == [(1225,)]
 
 
-def test_a_load_that_fails_drains_its_rows_and_reports_at_its_end(serving_pair: Pair) -> None:
+def test_a_load_that_fails_stops_its_sender(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         begin_load(session)
-        for _ in range(50):
-            session.hand_in(batch(*range(-50_000, 0)))
         with pytest.raises(Error, match="CHECK"):
-            session.end_load()
+            hand_in_forever(session, batch(*range(-50_000, 0)))
         assert session.execute("FROM t").fetchall() == []
+
+
+def test_a_stalled_load_can_be_cancelled(serving_pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    is_stalled = threading.Event()
+
+    def stall(self: LoadStream, _: pa.RecordBatch) -> None:
+        is_stalled.set()
+        self._thread.join()
+
+    monkeypatch.setattr(LoadStream, "put", stall)
+    with serving_pair.here.open(2, BOB, 10) as session, ThreadPoolExecutor(1) as pool:
+        begin_load(session)
+        sending = pool.submit(hand_in_forever, session, batch(*range(1, 50_000)))
+        wait_for(lambda: is_stalled.is_set() and session.is_running)
+        session.cancel()
+        assert sending.exception().sqlstate == "57014"
 
 
 @pytest.mark.parametrize("how", ["no rows", "a statement", "hanging up"])

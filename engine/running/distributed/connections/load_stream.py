@@ -47,6 +47,10 @@ class LoadStream:
         run = contextvars.copy_context().run
         self._thread = start_thread(run, self._run, context, execute, rows, name="duckraft-load")
         self._is_started.wait()
+        self.check()
+
+    def check(self) -> None:
+        """Raise the statement's errors.Error if it has failed."""
         if self._count.done():
             self.finish()
 

@@ -11,18 +11,21 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ....errors import Error
+from ....storage import interruption
 from ....storage.rows import parts, without_views
 from .fan_out import at_once
+from .sessions import GroupSessions, primary_changed
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ....services.groups import GroupSession
     from ....types import Parameters
-    from .sessions import GroupSessions
 
 STREAMED_FROM_BYTES = 1 << 20
 """A smaller load is sent ahead of its statement, which saves a round trip and a thread."""
+_PART_BYTES = 2 << 20
+"""Less than a connection lets a load be ahead (`proxy/node/sessions.py`)."""
 
 
 def send_ahead(sessions: GroupSessions, groups: Sequence[str], batches: Iterable[pa.RecordBatch]) -> None:
@@ -62,17 +65,21 @@ def _receiving(sessions: GroupSessions, groups: Sequence[str]) -> Iterator[Seque
     try:
         _send(receivers, None)
         yield receivers
-    except BaseException:
+    except BaseException as error:
+        lost = [group for group, session in zip(groups, receivers, strict=True) if session.closed]
         for session in receivers:
             with suppress(Error):
                 session.hand_in(None)
+        if lost and isinstance(error, Error) and error.sqlstate == "08006":
+            raise primary_changed(lost[0]) from None  # The client's own connection is fine.
         raise
 
 
 def _parts(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    return (part for batch in batches for part in parts(without_views(batch)))
+    return (part for batch in batches for part in parts(without_views(batch), _PART_BYTES))
 
 
 def _send(receivers: Sequence[GroupSession], part: pa.RecordBatch | None) -> None:
     for session in receivers:
+        interruption.check()
         session.hand_in(part)

@@ -130,7 +130,7 @@ class GroupSessions:
             session.close()
         if session is not None and session.closed:
             if group in self._begun:
-                raise _lost(
+                raise primary_changed(
                     group
                 )  # Each time, until it is ended: somebody may have passed over the first error.
             session = None
@@ -308,7 +308,7 @@ class GroupSessions:
         """Whether an error is the loss of the connection. Raises what that means, unless it means nothing."""
         was_lost = session.closed and not error.outcome_known
         if was_lost and group in self._begun:
-            raise _lost(group) from None
+            raise primary_changed(group) from None
         if was_lost and not is_harmless:
             raise unknown_outcome(error, "40003") from None
         return was_lost
@@ -324,7 +324,7 @@ class GroupSessions:
         session = self._sessions[group]
         if session.closed:
             self._left.pop(group, None)
-            raise _lost(group)
+            raise primary_changed(group)
         try:
             result = session.execute(sql)
             result.close()
@@ -332,7 +332,7 @@ class GroupSessions:
             if session.in_transaction:  # It was stopped before it had an effect.
                 session.close()
             if is_refusal(error):
-                raise _lost(group) from None
+                raise primary_changed(group) from None
             if isinstance(error, Error) and error.sqlstate == "08006":
                 raise unknown_outcome(error, "08007") from None
             raise
@@ -421,7 +421,8 @@ def is_loss(error: Error) -> bool:
     return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
 
 
-def _lost(group: str) -> SerializationError:
+def primary_changed(group: str) -> SerializationError:
+    """The error for uncommitted work that was lost with the connection to a group."""
     return SerializationError(
         f"transaction aborted: the primary of replication group {quote_identifier(group)} has changed",
         hint="Nothing was committed. Retry the transaction.",

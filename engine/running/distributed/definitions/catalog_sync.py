@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Any
 from ....participants.markers import REQUEST
 from ....participants.requests import decoded, encoded
 from ....shards.definitions import constraints_of
-from ....shards.states import STATE, creating
+from ....shards.states import creating
 from ....sql.declared_types import as_duckdb
 from ....sql.sequences import from_groups
+from ....storage.state_types import STATE
 from ....types import Column, quote_identifier, quote_string
 from ...defining.alter import action_of, renamed_column, renamed_table, with_columns
 from ...defining.constraint_names import some_names
