@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.participants.markers import LOCKED
+from duckraft.engine.running.distributed.connections import loads
 from duckraft.engine.running.distributed.connections.sessions import GroupSessions
-from duckraft.engine.running.distributed.remote import RemoteParticipant
 from tests.engine.gateway.support import error_of, rows
 
 
@@ -25,12 +25,12 @@ def test_a_point_write_of_a_known_shape_is_one_request(session, monkeypatch):
 
 
 def test_a_join_sends_only_the_rows_that_change(session, monkeypatch):
-    counts, send = [], RemoteParticipant._send
+    counts, send = [], loads.send_ahead
 
-    def counting(self, groups, batches):
-        send(self, groups, (counts.append(batch.num_rows) or batch for batch in batches))
+    def counting(sessions, groups, batches):
+        send(sessions, groups, (counts.append(batch.num_rows) or batch for batch in batches))
 
-    monkeypatch.setattr(RemoteParticipant, "_send", counting)
+    monkeypatch.setattr(loads, "send_ahead", counting)
     assert session.execute("UPDATE t SET v = o.v FROM t AS o WHERE o.id = t.id + 995").rowcount == 5
     assert sum(counts) == 5
 
