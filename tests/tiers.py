@@ -7,7 +7,7 @@
 `--sample N` thins out the large matrices of the slow tier, with other cases for each `--randomly-seed`.
 
 Promises: every test is in exactly one tier, and a test of the quick tier fails if it asks for an external program.
-A sample has every test function, and every case of `SLOW_FOLDERS` and of the `distributed` configuration.
+A sample has every test function in each of its configurations, and every case of `SLOW_FOLDERS`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.clients import programs
-from tests.configurations.deployment import Configuration
+from tests.configurations.plugin import configuration_of
 
 QUICK, SLOW, ALL = "quick", "slow", "all"
 
@@ -90,16 +90,14 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def outside_sample(items: list[pytest.Item], one_in: int, seed: int) -> set[pytest.Item]:
     """The cases that a sample omits. Every worker finds the same ones."""
-    matrices: dict[str, list[pytest.Item]] = defaultdict(list)
+    matrices: dict[tuple[str, object], list[pytest.Item]] = defaultdict(list)
     for item in sorted(items, key=lambda item: item.nodeid):
-        parameters = item.callspec.params if hasattr(item, "callspec") else {}
-        is_distributed = parameters.get("configuration") is Configuration.DISTRIBUTED
-        if is_slow(item) and not is_distributed and not item.nodeid.startswith(SLOW_FOLDERS):
-            matrices[item.nodeid.partition("[")[0]].append(item)
+        if is_slow(item) and not item.nodeid.startswith(SLOW_FOLDERS):
+            matrices[item.nodeid.partition("[")[0], configuration_of(item)].append(item)
     omitted = set()
-    for name, cases in matrices.items():
-        random.Random(f"{seed} {name}").shuffle(cases)
-        omitted.update(cases[max(_FEWEST_SAMPLED, len(cases) // one_in) :])
+    for (name, configuration), cases in matrices.items():
+        random.Random(f"{seed} {name} {configuration}").shuffle(cases)
+        omitted.update(cases[max(_FEWEST_SAMPLED if configuration is None else 1, len(cases) // one_in) :])
     return omitted
 
 
