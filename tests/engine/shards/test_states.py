@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.results.opening import exactly
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.running.distributed.both import Both, opened
 
@@ -86,3 +87,17 @@ def test_a_table_of_them_is_not_exported_or_resharded(both: Both, tmp_path: Path
     for sql in (f"EXPORT DATABASE '{tmp_path}/out'", "ALTER TABLE t SHARD BY HASH (odd)"):
         assert error_of(both.session, sql).sqlstate == "0A000"
     both.check(f"SELECT k, {FINAL} FROM t")
+
+
+@pytest.mark.slow
+def test_returning_gives_them_as_exact_arrow(both: Both) -> None:
+    create(both, GROUPS, "range(100) r(x)")
+    result = both.session.execute("DELETE FROM t WHERE k = 0 AND odd = 0 RETURNING q", arrow=exactly)
+    assert sorted(result.fetch_arrow_table()["q"][0].as_py()) == list(range(0, 100, 14))
+
+
+@pytest.mark.slow
+def test_a_column_may_have_the_name_of_their_type(both: Both) -> None:
+    query = "SELECT 1 AS k, 2 AS AGGREGATE_STATE, sum(x) EXPORT_STATE AS s FROM d"
+    both.session.execute(f"CREATE TABLE t {GROUPS} AS {query}")
+    assert rows(both.session, "SELECT AGGREGATE_STATE, finalize(s) FROM t") == [(2, 4950)]
