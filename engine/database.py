@@ -15,7 +15,6 @@ from .forking import stays_here
 from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
 from .measuring.metrics import DATABASE_METRICS
-from .measuring.moot_alerts import moot_alerts
 from .running.opening import open_gateway
 from .services.access_control import EMBEDDED
 from .services.sessions import Client
@@ -57,7 +56,7 @@ class Database:
         self._lock = threading.Lock()
         stays_here(self)
         gateway.open_alerts_session = self._alerts_session
-        gateway.moot_alerts = partial(moot_alerts, gateway)
+        gateway.moot_alerts = partial(_moot_alerts, gateway)
         gateway.monitor.watch(DATABASE_METRICS, gateway)
         gateway.open_session = self._session_beside
         gateway.statistics.locate = partial(_locate, gateway)
@@ -272,6 +271,12 @@ class Database:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+def _moot_alerts(gateway: Gateway) -> set[str]:
+    from .measuring.moot_alerts import moot_alerts  # Late: most programs never evaluate alerts.
+
+    return moot_alerts(gateway)
 
 
 def _locate(

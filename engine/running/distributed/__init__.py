@@ -1,4 +1,4 @@
-"""Statements on distributed tables, whose shards are replication groups with own databases (`services/groups.py`).
+"""Statements on distributed tables, whose shards are the databases of replication groups (`services/groups.py`).
 
 Each group is a separate cluster, whose nodes are child processes of the metadata group's nodes. Separate processes
 avoid Python's global interpreter lock, and groups reuse the Raft, replication and failover code of a cluster. The

@@ -61,7 +61,7 @@ def load(
 
 @contextmanager
 def _receiving(sessions: GroupSessions, groups: Sequence[str]) -> Iterator[Sequence[GroupSession]]:
-    receivers = [sessions.writing(group) for group in groups]
+    receivers = [sessions.open_group(group) for group in groups]
     try:
         _send(receivers, None)
         yield receivers

@@ -187,13 +187,13 @@ class GroupSessions:
             if group in self._begun:
                 self._told_within.add(group)
 
-    def writing(self, group: str) -> GroupSession:
+    def open_group(self, group: str) -> GroupSession:
         """As `open`, for a group other than HOME."""
         return cast("GroupSession", self.open(group))
 
     def exchanging(self, group: str) -> GroupSession:
         """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
-        return self.reader(group).writing(group)
+        return self.reader(group).open_group(group)
 
     def reader(self, group: str) -> GroupSessions:
         """Those that read a group."""
@@ -290,7 +290,7 @@ class GroupSessions:
         """reads_rows: whether it needs rows that were handed in, which another session would not have."""
         ends_s = time.monotonic() + _TIMEOUT_S
         while True:
-            session = self.writing(group)
+            session = self.open_group(group)
             try:
                 return call(session)
             except OperationalError as error:

@@ -50,7 +50,7 @@ class PointPlan:
     columns, output: the result, and the positions of its values. fixed: the literals that must be as they were, by
     their numbers. is_zoned: whether it is right only in the time zone UTC. checks_keys: whether an INSERT can violate a
     constraint that spans shards. has_plain_output: whether Arrow made of the result's values is that of DuckDB.
-    spread: in a query of several keys, the position of the column that tells them apart, and what gives its values.
+    key_set: in a query of several keys, the position of the column that tells them apart, and what gives its values.
     row_set: what makes the result of such a query.
     """
 
@@ -67,7 +67,7 @@ class PointPlan:
     fixed: dict[int, str] = field(default_factory=dict)
     is_zoned: bool = False
     checks_keys: bool = False
-    spread: tuple[int, Values] | None = None
+    key_set: tuple[int, Values] | None = None
     row_set: RowSet = field(default_factory=RowSet)
 
 
@@ -99,12 +99,12 @@ def compile_shape(
         _where(plan, compiler, root)
     if isinstance(root, exp.Update):
         _assignments(plan, compiler, root)
-    if plan.spread is not None and any(item.find(exp.AggFunc) for item in root.expressions):
+    if plan.key_set is not None and any(item.find(exp.AggFunc) for item in root.expressions):
         _aggregates(plan, compiler, root, describe)
     else:
         _output(plan, compiler, root)
     if isinstance(root, exp.Select):
-        _arrangement(plan, compiler, root)
+        _order_and_limit(plan, compiler, root)
     plan.has_plain_output = are_exact(plan.columns, [])
     plan.fixed = {at: one for at, one in enumerate(literals) if at + count not in compiler.used}
     plan.is_zoned |= compiler.is_zoned
@@ -182,10 +182,10 @@ def _where(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
                 key[at] = compiler.operand(sides[1], kind)
                 continue
         is_set = isinstance(condition, exp.In | exp.Between) and isinstance(condition.this, exp.Column)
-        if is_set and plan.verb == "SELECT" and plan.spread is None:
+        if is_set and plan.verb == "SELECT" and plan.key_set is None:
             at, kind = compiler.column(condition.this)
             if at < width and at not in key:
-                key[at], plan.spread = NULL.evaluate, (at, _key_values(compiler, condition, kind))
+                key[at], plan.key_set = NULL.evaluate, (at, _key_values(compiler, condition, kind))
                 continue
         plan.filters.append(compiler.condition(condition))
     if not key or len(key) < width:
@@ -223,7 +223,7 @@ def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: D
     plan.is_zoned |= any("TIME ZONE" in column.type for column in plan.columns)
 
 
-def _arrangement(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
+def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
     """DISTINCT, ORDER BY and LIMIT, over plain columns."""
     row_set, order, distinct = plan.row_set, root.args.get("order"), root.args.get("distinct")
     if (limit := root.args.get("limit")) is not None:

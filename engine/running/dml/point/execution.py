@@ -219,10 +219,10 @@ class _Execution:
         plan, transaction = self._plan, self._transactions.current
         arguments.append(time.time())
         key = tuple([value(arguments, ()) for value in plan.rows[0]])
-        if plan.spread is None:
+        if plan.key_set is None:
             numbers: Sequence[int] = (plan.table.place(key)[0],)
         else:
-            at, values = plan.spread
+            at, values = plan.key_set
             keys = [(*key[:at], value, *key[at + 1 :]) for value in values(arguments)]
             numbers = [plan.table.place(one)[0] for one in keys]
         if transaction is not None:
@@ -230,7 +230,7 @@ class _Execution:
                 raise UnsupportedError
             self._transactions.lock_catalog(reads=True)
         try:
-            if plan.spread is None:
+            if plan.key_set is None:
                 row = self._read_one(transaction, numbers[0], key)
                 is_match = not plan.filters or self._matches(arguments, row)
                 rows = [tuple([row[at] for at in plan.output])] if is_match and row else []
@@ -261,7 +261,7 @@ class _Execution:
     def _read_many(
         self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
     ) -> list[Row | None]:
-        """The rows of keys on their shards, all as of one moment."""
+        """The rows of keys on their shards, from one consistent snapshot."""
         if not places or any(None in key for _, key in places):
             raise UnsupportedError
         rows = self._cached_rows(transaction, places)

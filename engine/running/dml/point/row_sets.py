@@ -1,7 +1,7 @@
 """What a query does with the few rows that it has found by their keys: aggregates, DISTINCT, ORDER BY and LIMIT.
 
 Promises: the result is DuckDB's under its default order settings, or UnsupportedError is raised.
-Leaves to others: which clauses a query has (`compiler.py`), reading the rows as of one moment (`execution.py`).
+Leaves to others: which clauses a query has (`compiler.py`), reading a consistent snapshot (`execution.py`).
 """
 
 from __future__ import annotations
