@@ -217,8 +217,8 @@ def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[
         if error.sqlstate not in ("42704", "42P01"):
             raise
         raise NotSupportedError(
-            "rows with aggregate states, or with a TUPLE and a UNION in one value, cannot be modified this "
-            "way in a transaction that has already written or holds a snapshot",
+            "rows with aggregate states cannot be modified this way in a transaction that has already "
+            "written or holds a snapshot",
             hint="Modify them outside the transaction, or as the first write of a READ COMMITTED transaction.",
         ) from None
     try:

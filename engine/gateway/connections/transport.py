@@ -20,7 +20,7 @@ from . import unions
 
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _CHANGED = re.compile(r"\b(?:ENUM|TUPLE|UNION)\(")
-_NOT_CARRIED = re.compile(r"\bAGGREGATE_STATE\b|\bUNION\(.*\bTUPLE\(|\bTUPLE\(.*\bUNION\(", re.DOTALL)
+_NOT_CARRIED = re.compile(r"\bAGGREGATE_STATE\b")
 _CHECKED = re.compile(r"AGGREGATE_STATE|INTERVAL")
 
 States = Mapping[str, str]

@@ -1,6 +1,6 @@
 """UNION values on their way through Arrow, which forgets a member that is NULL: as a STRUCT of the tag and all members.
 
-Promises: `arriving` of `leaving` is the value, wherever in a type a UNION stands, but for those inside a TUPLE.
+Promises: `arriving` of `leaving` is the value, wherever in a type a UNION stands.
 Leaves to others: types without a UNION in them, other than those beside one (`transport.py`).
 """
 
@@ -17,7 +17,7 @@ ENUM = re.compile(r"""("(?:[^"]|"")*")|\bENUM\((?:'(?:[^']|'')*'(?:, )?)*\)""")
 _TOKEN = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'|[(),]|[^"'(),]+""")
 _FIELD = re.compile(r"""("(?:[^"]|"")*"|\S+) (.*)""", re.DOTALL)
 _SUFFIX = re.compile(r"(.*)\[(\d*)\]", re.DOTALL)
-_NESTED = re.compile(r"(STRUCT|MAP|UNION)\((.*)\)", re.DOTALL)
+_NESTED = re.compile(r"(STRUCT|TUPLE|MAP|UNION)\((.*)\)", re.DOTALL)
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _UNION = re.compile(r"\bUNION\(")
 
@@ -83,6 +83,12 @@ def _inside(value: str, kind: str, depth: int, convert: _Convert) -> str:
         if convert is leaving:
             return convert(f"system.main.map_entries({value})", pair, depth)
         return f"system.main.map_from_entries({convert(value, pair, depth)})"
+    if found.group(1) == "TUPLE":
+        parts = _split(found.group(2))
+        named = f"STRUCT({', '.join(f'm{number} {part}' for number, part in enumerate(parts))})"
+        if convert is leaving:
+            return convert(f"CAST({value} AS {named})", named, depth)
+        return f"CAST({convert(value, named, depth)} AS {kind})"
     packed = ", ".join(
         f"{name} := {convert(f'system.main.struct_extract({value}, {_string(name)})', field, depth)}"
         for name, field in _fields(found.group(2))

@@ -33,6 +33,9 @@ VALUES = {
     ),
     "an enum in a union": "union_value(e := 'b'::ENUM('a', 'b'))::UNION(n INTEGER, e ENUM('a', 'b'))",
     "a union in a tuple": "row(1, union_value(a := NULL::INTEGER))",
+    "a tuple in a union": "union_value(t := row(1, 'b'::ENUM('a', 'b')))",
+    "a tuple beside a union": "{'t': row(1, 'x'), 'u': union_value(a := NULL::INTEGER)}",
+    "tuples of unions in a list": "[row(union_value(a := 1), row(2)), NULL]",
     "no value": "NULL",
     "NaN": "'nan'::DOUBLE",
     "a text with a zero byte": "'a' || chr(0)",
@@ -81,12 +84,6 @@ def test_a_state_that_nothing_can_make_again_is_not_carried() -> None:
     assert not can_be_carried(state, {})
     assert can_be_carried(state, {"s": "again({0})"})
     assert arrived(state, {"s": "again({0})"}) == 'again("s") AS "s"'
-
-
-def test_a_union_in_a_tuple_is_not_carried() -> None:
-    assert not can_be_carried([Column("v", "TUPLE(INTEGER, UNION(a INTEGER))")], {})
-    assert not can_be_carried([Column("v", "UNION(a TUPLE(INTEGER))")], {})
-    assert can_be_carried([Column("v", "UNION(a INTEGER)[]"), Column("w", "TUPLE(INTEGER)")], {})
 
 
 def test_words_in_quotes_are_no_types() -> None:
