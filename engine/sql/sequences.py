@@ -8,12 +8,15 @@ would take that call for one of its own sequences: it gets another (`in_groups`,
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from itertools import pairwise
 
 from ..types import quote_identifier, quote_string
 from .lexer import significant
 from .names import name_at
 
+VERBS = ("nextval", "setval")
+"""The functions that advance a sequence."""
 _DRAWS = re.compile(r"\b(?:next|set)val\b", re.IGNORECASE)
 _REASON = "only the gateway can draw from it"
 _REASON_IN_GROUPS = "a group of nodes cannot draw from it"
@@ -26,6 +29,16 @@ _STAND_IN, _STAND_IN_IN_GROUPS = (
 def draws(text: str) -> bool:
     """Whether a text may move a sequence on. True too often rather than too seldom."""
     return _DRAWS.search(text) is not None
+
+
+def drawing_texts(text: str, macros: Mapping[str, str]) -> list[str]:
+    """Of a text and the macros that it calls, directly or not, those that call one of `VERBS`."""
+    texts, found = [text], []
+    for one in texts:  # It grows.
+        called = {name.identifier.lower() for name, then in pairwise(significant(one)) if then.text == "("}
+        texts += [macros[name] for name in called & macros.keys() if macros[name] not in texts]
+        found += [one] if called.intersection(VERBS) else []
+    return found
 
 
 def sequence_names(text: str, function: str = "nextval") -> list[tuple[str, ...]]:

@@ -7,10 +7,12 @@ from contextlib import ExitStack, nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...errors import NotSupportedError
 from ...participants.markers import LOCKED, is_coordinator
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.isolation import Isolation
+from ...sql.sequences import VERBS, sequence_names
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...sql.within import changes_within
@@ -118,6 +120,8 @@ def _run(
             shard for target in targets if not target.table.is_distributed for shard in target.shards
         }
         table = targets[0].table if targets else None
+        if (context.has_own_state or gateway.sequences.may_draw(sql)) and "returning" in sql.lower():
+            _refuse_draws_in_returning(context, sql, is_listed=table is not None)
         if context.gateway.makes_changes and (
             transaction.isolation is Isolation.SERIALIZABLE
             or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
@@ -141,6 +145,20 @@ def _run(
 
         result = keeping(context, targets, run, change)
         return result if exact is None or wants is not None else exactly(result)
+
+
+def _refuse_draws_in_returning(context: Context, sql: str, *, is_listed: bool) -> None:
+    """For what `is_returned_here` cannot take. is_listed: whether the table is one of the catalog."""
+    from .events import drawing
+    from .job import without_returning
+
+    texts = drawing(context, sql[len(without_returning(sql)) :])
+    named = {name[-1].lower() for text in texts for verb in VERBS for name in sequence_names(text, verb)}
+    if texts and (is_listed or any(one.key[1] in named for one in context.gateway.catalog.sequences)):
+        raise NotSupportedError(
+            "nextval and setval are not supported in RETURNING of this statement",
+            hint="Store the value in a column and return that, or call the function in a separate statement.",
+        )
 
 
 def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:

@@ -19,6 +19,7 @@ from ...sql.fingerprint import number_parameters
 from ...sql.insert import parse_insert
 from ...sql.reader import Reader
 from ...sql.several import on_one, truncated_names
+from ...sql.sequences import drawing_texts
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...types import quote_identifier
@@ -133,17 +134,32 @@ def has_steps(context: Context, statement: Statement) -> bool:
     """Whether a write fires triggers, or its shards cannot evaluate its RETURNING."""
     if has_triggers(context.gateway, statement):
         return True
-    remote = context.connections.remote
-    if remote is None or "returning" not in statement.text.lower() or remote.can_evaluate(statement.text):
+    remote, sql = context.connections.remote, statement.text
+    may_draw = context.has_own_state or context.gateway.sequences.may_draw(sql)
+    if (remote is None and not may_draw) or "returning" not in sql.lower():
+        return False
+    if not drawing(context, sql) and (remote is None or remote.can_evaluate(sql)):
         return False
     return any(is_returned_here(context, event) for event in events_of(context.gateway, statement))
 
 
 def is_returned_here(context: Context, event: Event) -> bool:
-    """Whether the coordinator has to evaluate RETURNING, over the written rows."""
-    return not participant_of(context.gateway, context.connections, event.table).can_evaluate(
-        event.returning or ""
+    """Whether the coordinator has to evaluate RETURNING, over the written rows.
+
+    DuckDB invalidates its whole instance if RETURNING advances a sequence of another database than the table's.
+    """
+    participant, returning = (
+        participant_of(context.gateway, context.connections, event.table),
+        event.returning or "",
     )
+    return bool(drawing(context, returning)) or not participant.can_evaluate(returning)
+
+
+def drawing(context: Context, sql: str) -> list[str]:
+    """As `drawing_texts`, with the macros that the session has."""
+    own = context.connections.transactions.definitions.temporary_texts
+    listed = {one.name.lower(): one.sql for one in context.gateway.catalog.definitions if one.kind == "MACRO"}
+    return drawing_texts(sql, listed | own)
 
 
 def has_triggers(gateway: Gateway, statement: Statement) -> bool:

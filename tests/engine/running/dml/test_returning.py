@@ -5,6 +5,7 @@ from __future__ import annotations
 import pyarrow as pa
 import pytest
 
+from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.results.opening import always
 from duckraft.engine.session import Session
 
@@ -63,3 +64,27 @@ def test_temporary_tables_give_back_months_too(session: Session) -> None:
     session.execute("CREATE TEMP TABLE t (i INTERVAL)")
     assert given(session, "INSERT INTO t VALUES ('1 month') RETURNING i") == [(_MONTH,)]
     assert given(session, "UPDATE t SET i = i RETURNING i") == [(_MONTH,)]
+
+
+@pytest.mark.parametrize(
+    ("sql", "returned"),
+    [
+        ("INSERT INTO t VALUES (7) RETURNING v, nextval('ids')", (7, 2)),
+        ("UPDATE t SET v = 7 RETURNING v, setval('ids', 9)", (7, 9)),
+        ("DELETE FROM t RETURNING v, next_id()", (1, 2)),
+    ],
+)
+def test_it_can_advance_a_sequence(session: Session, sql: str, returned: tuple[int, int]) -> None:
+    session.execute("CREATE SEQUENCE ids")
+    session.execute("CREATE MACRO next_id() AS nextval('ids')")
+    session.execute("CREATE TABLE t (v BIGINT)")
+    session.execute("INSERT INTO t VALUES (nextval('ids'))")
+    assert session.execute(sql).fetchall() == [returned]
+
+
+def test_that_of_a_temporary_table_cannot_advance_a_permanent_sequence(session: Session) -> None:
+    session.execute("CREATE SEQUENCE ids")
+    session.execute("CREATE TEMP TABLE t (v BIGINT)")
+    with pytest.raises(NotSupportedError, match="RETURNING"):
+        session.execute("INSERT INTO t VALUES (1) RETURNING nextval('ids')")
+    assert session.execute("SELECT count(*), nextval('ids') FROM t").fetchall() == [(0, 1)]
