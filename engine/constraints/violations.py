@@ -34,7 +34,7 @@ def tell(gateway: Gateway, sql: str, error: IntegrityError) -> None:
         name = significant(found[1])[0].identifier  # DuckDB quotes it where SQL must.
         error.violated = Violated(table.schema, table.name, column=name)
         return
-    with gateway.asking() as connection:
+    with gateway.asking(about_rows=False) as connection:
         constraints = constraints_of(connection, table) + [
             Constraint(index.name, "UNIQUE", "", indexed_columns(index.sql))
             for index in indexes_of(connection, table)

@@ -103,7 +103,7 @@ def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
     if (len(parts) == 1 and name.lower() in context.temporaries) or gateway.is_elsewhere(parts):
         return None
     schema, name = gateway.schema_and_name(parts)
-    with gateway.asking() as connection:
+    with gateway.asking(about_rows=False) as connection:
         rows = duck.rows(
             connection,
             "SELECT view_oid FROM system.main.duckdb_views() WHERE database_name = 'memory'"

@@ -207,5 +207,5 @@ def _unique_columns(gateway: Gateway, table: Table) -> tuple[str, ...]:
 
 def _unique_constraints(gateway: Gateway, table: Table) -> list[tuple[str, ...]]:
     """The columns of each unique constraint."""
-    with gateway.asking() as connection:
+    with gateway.asking(about_rows=False) as connection:
         return keys_of(connection, table)

@@ -57,7 +57,7 @@ class Identity:
 
 def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) -> Identity:
     """How rows of a table are told apart. insertable: its columns without the generated ones."""
-    with gateway.asking() as connection:
+    with gateway.asking(about_rows=False) as connection:
         keys = keys_of(connection, table, ["PRIMARY KEY"])
     collated = Collations(gateway.asking).has(table)
     key = set(keys[0]) if keys else set()

@@ -151,7 +151,7 @@ def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, s
     the catalog."""
     if len(gateway.catalog.tables) < 2:
         return {}  # Most of what a first small write would take is DuckDB's first look into its own catalog.
-    with gateway.asking() as connection:
+    with gateway.asking(about_rows=False) as connection:
         found = duck.rows(
             connection,
             "SELECT DISTINCT system.main.lower(schema_name), system.main.lower(table_name),"

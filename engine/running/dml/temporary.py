@@ -103,7 +103,7 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
     sql = statement.text
     schema, last = context.gateway.schema_and_name(object_name(sql, statement.object_kind))
     definition = Definition(definition_kind(sql, statement.object_kind), schema, last, sql)
-    with context.gateway.asking() as connection:
+    with context.gateway.asking(about_rows=False) as connection:
         (known,) = mentioning(connection, [definition])
     relations = KnownNames.of(context.gateway.catalog).relations
     named = known.relations() & context.temporaries
@@ -126,7 +126,7 @@ def check_leaves_tables(context: Context, statement: Statement) -> None:
     name = object_name(statement.text, statement.object_kind)[-1]
     if not context.gateway.has_macro(name.lower()):
         return
-    with context.gateway.asking() as connection:
+    with context.gateway.asking(about_rows=False) as connection:
         texts = all_texts(connection)
     for table, text in texts:
         if any(lexeme.identifier.lower() == name.lower() for lexeme in significant(text)):

@@ -84,7 +84,7 @@ def check_statement(context: Context, principal: Principal, statement: Statement
             f"permission denied: only superusers can run {significant(statement.text)[0].upper}",
             hint="If the database has no users, start the server with --allow-files to allow this.",
         )
-    with context.gateway.asking() as connection:
+    with context.gateway.asking(about_rows=False) as connection:
         if statement.kind not in _LASTING:
             _check_is_one(connection, statement.text)
         checker = Checker(context, connection, principal, check_statement)

@@ -9,7 +9,7 @@ Leaves to others: what rights there are (`access`), what each kind of statement 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -236,16 +236,35 @@ def _principal(context: Context) -> Principal:
 
 
 def _shape(sql: str) -> str:
-    """The text without numbers and compared values: they name nothing. Else every byte counts."""
+    """The text without numbers, and compared or inserted values: they name nothing. Else every byte counts."""
     pieces: list[str] = []
-    before = ""
+    before, lexemes = "", scan(sql)
+    inserted = _inserted_values(lexemes)
     is_listed = False  # Among the constants of an IN (…).
-    for lexeme in scan(sql):
-        is_plain = lexeme.kind is Kind.STRING and lexeme.text.startswith("'")
-        is_value = lexeme.kind is Kind.NUMBER or (is_plain and (is_listed or before in _COMPARISONS))
+    for at, lexeme in enumerate(lexemes):
+        is_argument = at + 1 < len(lexemes) and lexemes[at + 1].text == "."  # As in 'ids'.nextval().
+        is_plain = lexeme.kind is Kind.STRING and lexeme.text.startswith("'") and not is_argument
+        is_value = lexeme.kind is Kind.NUMBER or (
+            is_plain and (is_listed or before in _COMPARISONS or at in inserted)
+        )
         pieces.append("0" if is_value else lexeme.text)
         is_listed = (is_listed and (is_value or lexeme.text == ",")) or (
             lexeme.text == "(" and before.upper() == "IN"
         )
         before = lexeme.text
     return "\n".join(pieces)
+
+
+def _inserted_values(lexemes: Sequence[Lexeme]) -> set[int]:
+    """In INSERT … VALUES, the positions of the lexemes that are a whole value of a row, but for a cast."""
+    found: set[int] = set()
+    depth, are_rows = 0, False
+    for at, lexeme in enumerate(lexemes if lexemes and lexemes[0].upper == "INSERT" else ()):
+        if not are_rows:
+            are_rows = not depth and lexeme.upper == "VALUES"
+        elif lexeme.upper in ("SELECT", "FROM") or (not depth and lexeme.text not in ("(", ",")):
+            break
+        elif depth == 1 and lexemes[at - 1].text in ("(", ","):
+            found.update([at] if at + 1 < len(lexemes) and lexemes[at + 1].text in (")", ",", "::") else ())
+        depth += (lexeme.text == "(") - (lexeme.text == ")")
+    return found

@@ -52,7 +52,7 @@ _TEMPORARY_VIEWS = (
 def reaches_out(context: Context, statement: Statement) -> bool:
     """Whether the one statement in `sql`, of a kind that has a query or expressions, uses more than the database."""
     try:
-        with context.gateway.asking() as connection:
+        with context.gateway.asking(about_rows=False) as connection:
             reach = _Reach(context, connection)
             return any(reach.has(ask(connection, text)) for ask, text in _parts(statement))
     except Error as error:

@@ -158,7 +158,7 @@ class CopyIn:
     def _named(self, spool: Spool, error: DataError) -> Error:
         """The error of a value that DuckDB could not cast, with its line."""
         found: tuple[int, str, Target] | None = None
-        with self._state.session.context.gateway.asking() as connection:
+        with self._state.session.context.gateway.asking(about_rows=False) as connection:
             for index, target in enumerate(self._targets):
                 value = target.sql(index)
                 duck.register(connection, HANDED_IN, spool.reader())

@@ -60,7 +60,7 @@ def time_zone(database: Database, value: str) -> str:
     PostgreSQL counts hours to the east (`2`, `+02:00`), but behind a name to the west (`GMT-02:00`), as POSIX does.
     """
     if not _zones:
-        with database.gateway.asking() as connection:
+        with database.gateway.asking(about_rows=False) as connection:
             found = duck.rows(connection, "SELECT name FROM pg_timezone_names()")
         _zones.update((name.lower(), name) for (name,) in found)
     known = _zones.get(value.strip().lower())
@@ -225,7 +225,7 @@ class SessionSettings:
         if folded in OWN:
             return OWN[folded].default
         if folded in OF_DUCKDB:
-            with self._database.gateway.asking() as connection:
+            with self._database.gateway.asking(about_rows=False) as connection:
                 asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
                 return str(duck.rows(connection, asked, [folded])[0][0])
         return _DEFAULT_PATH if folded == SEARCH_PATH else ""

@@ -40,6 +40,8 @@ DECISIONS = (
     "CREATE TABLE IF NOT EXISTS group_decisions"
     " (id VARCHAR PRIMARY KEY, is_committed BOOLEAN, decided_at TIMESTAMPTZ DEFAULT now())"
 )
+_DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"
+"""With the default for the time, the row would take the bulk path."""
 _BUSY_S, _AGAIN_S = 5.0, 0.002
 HOLD_MS = 500
 """For so long a group lets others wait whose reader does not go on. Where that is too short for a cut, as on machines
@@ -66,7 +68,7 @@ def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
     """What a group answers. tried_s: for how long a cut has been tried. Raises errors.Error."""
     match wanted:
         case Note(group, name):
-            sessions.execute(group, _decision(name, is_committed=True)).close()
+            sessions.execute(group, _DECISION, [name, True]).close()
         case Prepare(group, name):
             sessions.end(group, f"PREPARE TRANSACTION {quote_string(name)}")
         case Commit(group) | Vote(group):
@@ -85,11 +87,6 @@ def ask(sessions: GroupSessions, wanted: Ask, tried_s: float = 0.0) -> object:
         case LetGo(group):
             return sessions.let_go(group)
     return None
-
-
-def _decision(name: str, *, is_committed: bool) -> str:
-    # With the default for the time, the row would take the bulk path.
-    return f"INSERT INTO group_decisions VALUES ({quote_string(name)}, {is_committed}, now())"
 
 
 def _end(sessions: GroupSessions, group: str, name: str, *, commits: bool) -> bool:
@@ -120,7 +117,7 @@ def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
 def _refuse(sessions: GroupSessions, group: str, name: str) -> bool:
     with with_lock_timeout(sessions) as free:
         try:
-            free.execute(group, _decision(name, is_committed=False)).close()
+            free.execute(group, _DECISION, [name, False]).close()
         except IntegrityError:
             is_decided = _is_decided(free, group, name)
             if is_decided is None:
