@@ -15,10 +15,12 @@ from .records import Change
 
 _WANTED_S = 1.0
 """For so long behind a reader more are expected."""
-_REST_PER_WORK, _LONGEST_REST_S = 5, 0.25
+_REST_PER_WORK, _LONGEST_REST_S = 5, 1.0
 """Replay then takes a sixth of the time, and a single commit delays the next one by some milliseconds only."""
-_FEW, _SMALL_BYTES = 128, 256 << 10
-"""More than this in one turn is worth DuckDB's transactions, and may be a backlog or a load."""
+TOGETHER = 512
+"""How many records are made one transaction of DuckDB at most. After so many there may be a backlog."""
+_SMALL_BYTES = 512 << 10
+"""More than this in one turn is worth DuckDB's transactions, and may be a load."""
 
 
 class Pacing:
@@ -36,7 +38,7 @@ class Pacing:
 
     def rest_after(self, replayed: Sequence[Change], took_s: float) -> bool:
         """Let more commits come if these were few and small; whether it has. took_s: to replay them."""
-        if not 0 < len(replayed) < _FEW:
+        if not 0 < len(replayed) < TOGETHER:
             return False
         self._is_wanted.clear()
         is_large = any(one.parts or one.earlier for one in replayed) or (

@@ -28,11 +28,10 @@ from ..transactions.expression_indexes import ExpressionIndex
 from ..transactions.store import ShardStore
 from .failures import BaseBackupNeededError
 from .journal import Journal
+from .pacing import TOGETHER
 from .records import Change, Kind, Record, unreadable
 from .shard_log import ClusterLog
 
-TOGETHER = 256
-"""How many records are made one transaction of DuckDB at most."""
 _AGAIN_S = 0.02
 _ROOM_S = 0.2
 """How often to look whether there is room on the disk again."""

@@ -7,13 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.replication.pacing import Pacing
+from duckraft.engine.replication.pacing import TOGETHER, Pacing
 from duckraft.engine.replication.records import Change
 
 SMALL = Change(1, 1, b"row", ())
 
 
-@pytest.mark.parametrize(("took_s", "rest_s"), [(0.002, 0.01), (10.0, 0.25)])
+@pytest.mark.parametrize(("took_s", "rest_s"), [(0.002, 0.01), (10.0, 1.0)])
 def test_it_rests_in_proportion_to_its_work(took_s, rest_s, monkeypatch) -> None:
     rests: list[float] = []
     monkeypatch.setattr(threading.Event, "wait", lambda _, timeout_s: rests.append(timeout_s))
@@ -23,7 +23,7 @@ def test_it_rests_in_proportion_to_its_work(took_s, rest_s, monkeypatch) -> None
 
 @pytest.mark.parametrize(
     "replayed",
-    [[], [SMALL] * 200, [Change(1, 1, bytes(1 << 20), ())], [Change(2, 1, b"", (), ((b"rows", ()),))]],
+    [[], [SMALL] * TOGETHER, [Change(1, 1, bytes(1 << 20), ())], [Change(2, 1, b"", (), ((b"rows", ()),))]],
     ids=["nothing", "a backlog", "a large commit", "a load"],
 )
 def test_it_goes_on_where_nothing_is_gained(replayed: list[Change]) -> None:
