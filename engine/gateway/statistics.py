@@ -63,11 +63,15 @@ class ShardStatistics:
         """About how many rows a shard of a table has: deleted ones may still count."""
         as_of = (self._gateway.catalog.version, self._gateway.versions.total)
         if as_of != self._rows_as_of:
-            self._read_s = time.monotonic()
-            with self._lock, self._gateway.asking() as connection:
-                self._rows = estimated_rows(connection)
-                self._rows_as_of = as_of
+            self._read_rows(as_of)
         return self._rows.get((_home(table, shard), *table.key), 0)
+
+    def _read_rows(self, as_of: tuple[int, int] | None) -> None:
+        """as_of: None leaves out the rows in memtables, whose flush would take longer than the rest."""
+        self._read_s = time.monotonic()
+        with self._lock, self._gateway.asking(about_rows=as_of is not None) as connection:
+            self._rows = estimated_rows(connection)
+            self._rows_as_of = as_of
 
     def bytes(self, table: Table, shard: int) -> int:
         """About how many bytes these rows take when they are moved, uncompressed."""
@@ -79,8 +83,12 @@ class ShardStatistics:
 
     def recent_bytes(self, table: Table, shard: int) -> int:
         """As `bytes`, or as that was a second ago: for what is asked more often than it needs to be right."""
-        if time.monotonic() - self._read_s > _RECENT_S:
-            self.rows(table, shard)
+        as_of = (self._gateway.catalog.version, self._gateway.versions.total)
+        if time.monotonic() - self._read_s > _RECENT_S and as_of != self._rows_as_of:
+            is_flushed = all(
+                store.memtable.is_empty for store in list(self._gateway.transactions.stores.values())
+            )
+            self._read_rows(as_of if is_flushed else None)
         known = self._rows.get((_home(table, shard), *table.key), 0)
         return round(known * self._width(table)) if known else 0
 

@@ -11,7 +11,6 @@ from datetime import UTC, datetime
 from ..gateway.gateway import Gateway
 from ..groups.names import public_name
 from ..services.sessions import Member, session_state
-from ..transactions.prepared import stored
 from ..types import Row
 from .contents import DATABASE, Contents
 from .layout import SCHEMA as S
@@ -84,7 +83,7 @@ def _lock_rows(gateway: Gateway) -> Iterator[Row]:
 def _prepared_rows(gateway: Gateway) -> Iterator[Row]:
     """Those that the shards have: so a replica, which does not keep their locks, knows them, too."""
     if gateway.catalog.prepares:
-        for one in stored(gateway.instance):
+        for one in gateway.transactions.prepared.stored(gateway.instance):
             yield (
                 int(one.transaction[:16], 16),
                 public_name(one.name),

@@ -530,11 +530,13 @@ def _run_unknown(
 
 
 def _may_read_rows(context: Context, statement: Statement) -> bool:
-    """Whether it needs what memtables have. Who only watches the database must not keep them from filling."""
+    """Whether it may need what memtables have, other than through a query's snapshot, which flushes them itself."""
     sql = statement.text
-    if statement.kind is StatementKind.QUERY and not context.has_own_state and system_tables_in(sql):
+    if statement.kind is not StatementKind.QUERY or context.has_own_state or statement.names_files:
+        return not _sees_nothing(statement)
+    if system_tables_in(sql):  # Who only watches the database must not keep them from filling.
         return context.at_primary.destinations.names_tables(context, sql)
-    return not _sees_nothing(statement)
+    return changes.has_changes_within(context, statement)
 
 
 def _sees_nothing(statement: Statement) -> bool:

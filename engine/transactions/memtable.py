@@ -41,12 +41,21 @@ class Memtable:
         self._active, self._sequence = WriteSet(), 0
         self._frozen: tuple[WriteSet, int] | None = None
         """What is being flushed, or has failed to be, with its last sequence."""
+        self._was_tried = False
         self._flushing = threading.Lock()
+        """Its holder decides what reaches DuckDB next."""
+        self._writing = threading.Lock()
 
     @property
     def is_full(self) -> bool:
         """Whether flushes fall behind or fail, so that a writer must wait for one."""
         return self._active.size_bytes >= _FULL_BYTES
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether DuckDB has all writes."""
+        with self._lock:
+            return not self._active.tables and self._frozen is None
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
         """As `RowCache.get`. After UNKNOWN, `cache.load` has the answer."""
@@ -69,20 +78,42 @@ class Memtable:
                 self.flush()
 
     def flush(self) -> None:
-        """Bring all writes into DuckDB. Raises OperationalError if it does not take them now."""
+        """Bring all writes into DuckDB, after any `frozen` block. Raises OperationalError if it does not take them."""
         with self._lock:
             wanted = self._active if self._active.tables else None
-            if wanted is None and self._frozen is None:
+            if wanted is None and self._frozen is None and not self._flushing.locked():
                 return
-        with self._flushing, interruption.undisturbed():
+        with self._flushing:
+            self.write_frozen()
+            if self._active is wanted:
+                self._freeze()
+                self.write_frozen()
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Set the present writes aside for `write_frozen`. Later ones stay out of DuckDB until the block ends."""
+        with self._flushing:
+            self.write_frozen()
+            self._freeze()
+            yield
+
+    def write_frozen(self) -> None:
+        """Bring the writes that were set aside into DuckDB, unless another thread has. Raises as `flush`."""
+        with self._writing:
             if self._frozen is not None:
-                self._write(*self._frozen, is_retry=True)
-            with self._lock:
-                if self._active is not wanted:
-                    return
-                frozen = self._active, self._sequence
-                self._frozen, self._active = frozen, WriteSet()
-            self._write(*frozen, is_retry=False)
+                is_retry, self._was_tried = self._was_tried, True
+                self._write(*self._frozen, is_retry=is_retry)
+
+    def wait(self) -> None:
+        """Return when a flush that is running has ended."""
+        with self._flushing:
+            pass
+
+    def _freeze(self) -> None:
+        with self._lock:
+            if self._active.tables:
+                self._was_tried = False
+                self._frozen, self._active = (self._active, self._sequence), WriteSet()
 
     def close(self) -> None:
         """Give the connections up; what is still here is in the WAL."""
@@ -92,7 +123,7 @@ class Memtable:
     def _write(self, writes: WriteSet, sequence: int, *, is_retry: bool) -> None:
         number = self._number
         try:
-            with self._connection() as connection, self.cache.changing(writes):
+            with interruption.undisturbed(), self._connection() as connection, self.cache.changing(writes):
                 # An interrupt may have come just after the COMMIT of the last attempt.
                 if not is_retry or shard.last_applied(connection, number) < sequence:
                     duck.execute(connection, "BEGIN")

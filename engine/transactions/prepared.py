@@ -18,6 +18,9 @@ find the same rows as when they first ran. The two commits log the operations in
 - By value (head version 1). The home stores all operations, and both commits log them. This saves a small transaction
   a multi-shard commit, and is all that nodes of earlier releases can replay.
 
+The head and small operations are written as a write set. If the transaction itself has only write sets, it ends without
+DuckDB too, and its rows usually cancel out in the memtable.
+
 Promises: a prepared transaction has its locks for as long as it is there, whoever keeps them. Safe for threads.
 Leaves to others: the two commits (`gateway/connections/preparing.py`), who may end one (`running/transactions.py`).
 """
@@ -38,12 +41,13 @@ from ..groups.names import public_name
 from ..lazy import dataclass
 from ..sql.isolation import Isolation
 from ..storage import duck, shard
-from ..storage.operations import STORE_PREPARED, MissingPartError, Operation, StoredParts, padding
+from ..storage.operations import STORE_PREPARED, MissingPartError, StoredParts, padding
 from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
 from .key_locks import referred
 from .locks import Mode, Resource
 from .transaction import State, Transaction
+from .write_set import RowLayout, WriteSet
 from .writer import LARGE_BYTES, ShardWriter
 
 if TYPE_CHECKING:
@@ -56,6 +60,9 @@ ON_MOST_NODES = "semi sync (1)"
 """The mode of replication of both commits: whoever coordinates several databases relies on them."""
 _BY_VALUE, _BY_REFERENCE = 1, 2
 """The versions of a head."""
+_KEY = (('"transaction"', "VARCHAR"), ('"part"', "INTEGER"))
+_FIELDS = (*_KEY, ('"shard"', "INTEGER"), ('"body"', "BLOB"))
+_LAYOUT = RowLayout(("duckraft", "prepared"), '"duckraft"."prepared"', _FIELDS, _KEY, "false")
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +120,8 @@ class Prepared:
     """One of them, or one that is being prepared: that has no head yet.
 
     is_ending: whether somebody ends it now. is_lost: whether another node may have changed what it has locked, or an
-    attempt to end it may have succeeded: until the next `load` nobody knows here.
+    attempt to end it may have succeeded: until the next `load` nobody knows here. write_sets: by shard, all that its
+    commit writes, if it was prepared here and DuckDB has seen none of it.
     """
 
     name: str
@@ -121,15 +129,19 @@ class Prepared:
     head: Head | None = None
     is_ending: bool = False
     is_lost: bool = False
+    write_sets: Mapping[int, WriteSet] | None = None
 
 
 class PreparedTransactions:
     """Those of a database, as far as this process keeps their locks: in a cluster, the primary does.
 
-    active: the transactions of the database, by id.
+    active: the transactions of the database, by id. flush: brings all memtables into DuckDB.
     """
 
-    def __init__(self, locks: Locks, active: dict[str, Transaction], staged: StagedWrites) -> None:
+    def __init__(
+        self, locks: Locks, active: dict[str, Transaction], staged: StagedWrites, flush: Callable[[], None]
+    ) -> None:
+        self._flush = flush
         self._locks = locks
         self._staged = staged
         self._active = active
@@ -270,11 +282,17 @@ class PreparedTransactions:
 
     # Taking over
 
+    def stored(self, instance: duck.Connection) -> Sequence[Head]:
+        """Those that the shards have, the oldest first. Raises errors.Error."""
+        self._flush()
+        return _stored(instance)[1]
+
     def load(self, instance: duck.Connection) -> None:
         """Take over those that the shards have, with their locks, before anybody changes anything.
 
         Raises LockTimeoutError if another transaction has one of the locks: that must end first. Call it again then.
         """
+        self._flush()
         self._tables, heads = _stored(instance)
         with self._guard:
             self._forget()
@@ -293,6 +311,7 @@ class PreparedTransactions:
             known = self._known[head.name] = Prepared(head.name, one)
             self._active[one.id] = one
             self._locks.enlist(one.id, one.session)
+        known.write_sets = None
         _settle(known, head)  # Else a session is about to learn that it is prepared.
         for resource, mode in head.locks:
             self._locks.acquire(head.transaction, resource, mode, wait="nowait")
@@ -331,11 +350,6 @@ def _settle(prepared: Prepared, head: Head) -> None:
     transaction.state = State.PREPARED
 
 
-def stored(instance: duck.Connection) -> Sequence[Head]:
-    """The prepared transactions that the shards have, the oldest first. Raises errors.Error."""
-    return _stored(instance)[1]
-
-
 def create_table(target: ShardWriter) -> None:
     """Create the table of prepared transactions on a shard. Raises errors.Error."""
     target.execute(
@@ -347,7 +361,7 @@ def create_table(target: ShardWriter) -> None:
 def write_by_reference(
     head: Head, writers: Sequence[ShardWriter], targets: Mapping[int, ShardWriter]
 ) -> Head:
-    """Write the head of a transaction, and log where its operations are; its new head. Raises errors.Error.
+    """Log where the operations of a transaction are; its new head. Raises errors.Error.
 
     writers: its own. targets: write the rows, by shard, and commit under the same name in the WAL as `writers`.
     """
@@ -358,37 +372,49 @@ def write_by_reference(
         target.record(parts.directive(STORE_PREPARED))
         target.on_applied = partial(target.store.pinned.add, parts, writer.bodies)
         references.append(parts._replace(summary=tuple(writer.summary.values())))
-    head = replace(head, references=tuple(references))
-    _insert([(head.transaction, 0, head.home, _encode(head))], targets[head.home])
-    return head
+    return replace(head, references=tuple(references))
 
 
 def write_by_value(head: Head, writers: Sequence[ShardWriter], home: ShardWriter) -> Head:
-    """Write and log the rows of a transaction; its new head. Raises errors.Error.
+    """Write and log the operations of a large transaction; its new head. Raises errors.Error.
 
     writers: its own. home: writes on its home.
     """
-    parts = 0
-    rows: list[tuple[str, int, int, bytes]] = []
+    parts, table = 0, _table(head.home)
     for writer in writers:
         for body in writer.bodies():
             parts += 1
-            rows.append((head.transaction, parts, writer.number, body))
-            if sum(len(row[-1]) for row in rows) >= LARGE_BYTES:
-                _insert(rows, home)
-                empty = padding(_table(head.home), head.transaction)
+            row = [head.transaction, parts, writer.number, body]
+            home.execute(f"INSERT INTO {table} VALUES (?, ?, ?, ?)", row)
+            if len(body) >= LARGE_BYTES:
+                empty = padding(table, head.transaction)
                 home.execute(empty.sql, empty.parameters)
                 home.log_pending()
-                rows = []
-    known = tuple((number, body) for _, _, number, body in rows) if len(rows) == parts else ()
-    head = replace(head, parts=parts, known=known)
-    _insert([*rows, (head.transaction, 0, head.home, _encode(head))], home)
-    return head
+    return replace(head, parts=parts)
 
 
-def _insert(rows: Sequence[tuple[str, int, int, bytes]], home: ShardWriter) -> None:
-    values = ", ".join(["(?, ?, ?, ?)"] * len(rows))
-    _run(home, f"INSERT INTO {_table(home.number)} VALUES {values}", [value for row in rows for value in row])
+def with_operations(head: Head, writers: Sequence[ShardWriter]) -> Head:
+    """The head of a small transaction, which includes its operations. writers: its own."""
+    known = tuple((writer.number, body) for writer in writers for body in writer.bodies())
+    return replace(head, parts=len(known), known=known)
+
+
+def head_rows(head: Head) -> WriteSet:
+    """What stores a head on its home, with the operations that it includes."""
+    writes = WriteSet()
+    for part, (number, body) in enumerate([(head.home, _encode(head)), *head.known]):
+        writes.put(_LAYOUT, (head.transaction, part), (head.transaction, part, number, body), None)
+    return writes
+
+
+def ending_rows(head: Head, write_sets: Mapping[int, WriteSet]) -> dict[int, WriteSet]:
+    """By shard: what deletes `head_rows`, and makes these writes. They stay as they are, for another attempt."""
+    found = {number: WriteSet() for number in (head.home, *write_sets)}
+    for number, writes in write_sets.items():
+        found[number].extend(writes)
+    for part in range(head.parts + 1):
+        found[head.home].put(_LAYOUT, (head.transaction, part), None, None)
+    return found
 
 
 def operations(
@@ -419,10 +445,11 @@ def operations(
 def erase(head: Head, writers: Mapping[int, ShardWriter]) -> None:
     """Delete the rows of a transaction. Raises errors.Error."""
     for number in head.stored_on:
-        _run(writers[number], f"DELETE FROM {_table(number)} WHERE transaction = ?", [head.transaction])
-        if duck.guarded(writers[number].connection.fetchone) == (0,) and number == head.home:
+        writer = writers[number]
+        deleted = writer.execute(f"DELETE FROM {_table(number)} WHERE transaction = ?", [head.transaction])
+        if duck.guarded(deleted.fetchone) == (0,) and number == head.home:
             raise _is_changing(head.name)
-        writers[number].on_applied = partial(writers[number].store.pinned.remove, head.transaction)
+        writer.on_applied = partial(writer.store.pinned.remove, head.transaction)
 
 
 def _is_changing(name: str) -> OperationalError:
@@ -433,12 +460,6 @@ def _is_changing(name: str) -> OperationalError:
         hint="Nothing was changed. Retry the statement.",
         retryable=True,
     )
-
-
-def _run(home: ShardWriter, sql: str, parameters: list[object]) -> None:
-    """As `ShardWriter.execute`, for texts that come again and again: they are parsed once."""
-    duck.execute(home.connection, sql, parameters, home.store.parsed(home.connection, sql))
-    home.record(Operation(sql, parameters))
 
 
 def _table(number: int) -> str:

@@ -14,7 +14,7 @@ import time
 from array import array
 from bisect import bisect_left
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager, suppress
 from dataclasses import field
 from itertools import pairwise
@@ -25,7 +25,7 @@ from ..errors import invariant
 from ..lazy import dataclass
 from ..storage.row_writes import Key
 from ..types import Parameters, Row
-from .write_set import ENTRY_BYTES, UNKNOWN, RowLayout, WriteSet, size_of
+from .write_set import ENTRY_BYTES, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 INEXACT: Row = ("inexact",)
 """Stands for a row that exists, and that only DuckDB can hold. Compare it by identity."""
@@ -35,26 +35,29 @@ LONGEST_BYTES = 4000
 PAGE_BITS = 10
 _PAGE_BYTES = 500
 _SETTLED_MISSES = 8
-"""After so many misses with no other kind of write in between, cached rows are likely to stay valid for a while."""
+"""After so many misses with no other kind of write to a table, its cached rows are likely to stay for a while."""
 _CHEAP_PAGE = 6.0
 """A page that costs no more than so many single rows is read for its first miss, as long as there is room."""
 _SMOOTHING = 0.25
 _RUN_BITS = 4
-"""A miss reads an aligned run of 16 pages if one of them is cached already."""
+"""The first miss in an aligned run of 16 pages reads them all, once the size of the table's pages is known."""
 _RUN_BYTES = 4 << 20
-"""Unless they would take more than this, by the size of that page or by the lengths of their texts."""
+"""Unless they would take more than this. Pages whose texts are too long for that are left out."""
+_TOO_LONG = 2
+"""In place of whether a row is inexact: a run does not have all of it."""
 
 
 class _Block:
     """All rows of a page at the time when it was read. rows: as `_row_sql` gives them, in the order of keys."""
 
-    __slots__ = ("_columns", "_is_inexact", "_keys", "size_bytes")
+    __slots__ = ("_columns", "_is_inexact", "_keys", "is_whole", "size_bytes")
 
     def __init__(self, rows: Sequence[Row], key_width: int) -> None:
         *columns, is_inexact = zip(*rows, strict=True) if rows else [()] * (key_width + 1)
         self._columns = [_packed(column) for column in columns]
         self._keys = self._columns[key_width - 1]
         self._is_inexact = bytes(map(bool, is_inexact))
+        self.is_whole = _TOO_LONG not in is_inexact
         self.size_bytes = len(rows) + sum(
             getsizeof(column) + (0 if isinstance(column, array) else size_of(column))
             for column in self._columns
@@ -86,10 +89,16 @@ class _Page:
 
 @dataclass(slots=True)
 class _Table:
-    """cost_s: the CPU time of reading one row, and of reading a whole page; 0 until it was measured."""
+    """cost_s: the CPU time of reading one row, and of reading a whole page; 0 until it was measured.
+
+    pages: those that are cached. misses: since they were last dropped. page_bytes: of the last page that was read.
+    """
 
     layout: RowLayout
     cost_s: list[float] = field(default_factory=lambda: [0.0, 0.0])
+    pages: set[Key] = field(default_factory=set)
+    misses: int = 0
+    page_bytes: int = 0
 
 
 class RowCache:
@@ -112,7 +121,6 @@ class RowCache:
         self._generation = 0
         """Counts the beginnings and ends of changes."""
         self._changing = 0
-        self._misses_at_clear = 0
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
         """The row, None, INEXACT, or UNKNOWN for a miss."""
@@ -132,15 +140,14 @@ class RowCache:
         """Read a row from DuckDB, and keep it. Raises errors.Error."""
         name = layout.name, page_of(key)
         with self._lock:
-            self.misses += 1
-            table = self._table(layout)
+            table = self._count_miss(layout)
             generation = self._generation
             is_whole = type(key[-1]) is int and (expects_neighbors or self._page_pays(table, name))
-            numbers = self._pages_to_read(name) if is_whole else range(0)
+            numbers = self._pages_to_read(table, name[1]) if is_whole else range(0)
         began_s = self._clock()
         if is_whole:
             blocks = self._read_pages(layout, key, numbers)
-            row = blocks[name[1]].get(key)
+            row, table.page_bytes = blocks[name[1]].get(key), _PAGE_BYTES + blocks[name[1]].size_bytes
         else:
             blocks, row = {}, self._read_row(layout, key)
         if len(numbers) <= 1:
@@ -151,18 +158,23 @@ class RowCache:
                 for page, block in blocks.items():
                     self._store_block((layout.name, page), block)
                 if not is_whole:
-                    self._store(self._pages.setdefault(name, _Page()), key, row)
+                    self._store(self._page(name), key, row)
         return row
 
-    def note_miss(self) -> bool:
-        """Count a miss that may not be followed by `load`; whether cached rows are likely to stay for a while."""
+    def note_miss(self, layout: RowLayout) -> bool:
+        """Whether a table's rows are likely to stay cached for a while. If not, this counts in place of `load`."""
         with self._lock:
-            self.misses += 1
-            return self._is_settled
+            table = self._table(layout)
+            is_settled = table.misses >= _SETTLED_MISSES
+            if not is_settled:
+                self._count_miss(layout)
+            return is_settled
 
-    @property
-    def _is_settled(self) -> bool:
-        return self.misses - self._misses_at_clear > _SETTLED_MISSES
+    def _count_miss(self, layout: RowLayout) -> _Table:
+        table = self._table(layout)
+        table.misses += 1
+        self.misses += 1
+        return table
 
     def verify(self, layout: RowLayout, key: Key) -> None:
         """Compare what is cached for a key with DuckDB's row. Raises errors.Error."""
@@ -172,13 +184,14 @@ class RowCache:
             invariant(repr(cached) == repr(stored), f"the row cache of {layout.name} agrees with DuckDB")
 
     @contextmanager
-    def changing(self, writes: WriteSet | None) -> Iterator[None]:
-        """While DuckDB commits these writes, or for None any writes."""
+    def changing(self, writes: WriteSet | None, tables: Set[TableKey] | None = None) -> Iterator[None]:
+        """While DuckDB commits these writes or, for None, any writes to these tables; for None, to any."""
         with self._lock:
             self._changing += 1
             self._generation += 1
-            if writes is None:
-                self._clear()
+            for known in self._tables.values() if writes is None else ():
+                if tables is None or known.layout.table in tables:
+                    self._drop(known)
         try:
             yield
             with self._lock:
@@ -198,35 +211,40 @@ class RowCache:
     def _table(self, layout: RowLayout) -> _Table:
         """Begins anew for another version of the catalog: DDL may have changed any row."""
         if layout.name in self._tables and self._tables[layout.name].layout is not layout:
-            self._clear()
+            self._generation += 1
+            self._pages.clear()
             self._tables.clear()
-        return self._tables.setdefault(layout.name, _Table(layout))
+            self.size_bytes = 0
+        return self._tables.get(layout.name) or self._tables.setdefault(layout.name, _Table(layout))
 
-    def _clear(self) -> None:
-        self._pages.clear()
-        self._generation += 1
-        self.size_bytes, self._misses_at_clear = 0, self.misses
+    def _drop(self, table: _Table) -> None:
+        table.misses = 0
+        while table.pages:
+            self.size_bytes -= self._pages.pop((table.layout.name, table.pages.pop())).size_bytes
+
+    def _page(self, name: tuple[str, Key]) -> _Page:
+        self._tables[name[0]].pages.add(name[1])
+        return self._pages.setdefault(name, _Page())
 
     def _page_pays(self, table: _Table, name: tuple[str, Key]) -> bool:
         """Whether it is cheap and there is room, or its single rows have already cost as much as all of it."""
         row_s, page_s = table.cost_s
         if (
-            self._is_settled
+            table.misses > _SETTLED_MISSES
             and 0 < row_s >= page_s / _CHEAP_PAGE
             and self.size_bytes < self.limit_bytes * 0.9
         ):
             return True
         return name in self._pages and len(self._pages[name].rows) * row_s >= page_s
 
-    def _pages_to_read(self, name: tuple[str, Key]) -> range:
+    def _pages_to_read(self, table: _Table, page: Key) -> range:
         """The number of a page alone, or those of its run."""
-        table, (*prefix, number) = name
+        *prefix, number = page
         first = number >> _RUN_BITS << _RUN_BITS
         run = range(first, first + (1 << _RUN_BITS))
-        pages = (self._pages.get((table, (*prefix, one))) for one in run)
-        run_bytes = len(run) * max((one.size_bytes for one in pages if one and one.block), default=0)
-        fits = 0 < run_bytes <= min(_RUN_BYTES, self.limit_bytes * 0.9 - self.size_bytes)
-        return run if fits else range(number, number + 1)
+        fits = 0 < len(run) * table.page_bytes <= min(_RUN_BYTES, self.limit_bytes * 0.9 - self.size_bytes)
+        cached = (self._pages.get((table.layout.name, (*prefix, one))) for one in run)
+        return run if fits and not any(one and one.block for one in cached) else range(number, number + 1)
 
     def _read_row(self, layout: RowLayout, key: Key) -> Row | None:
         rows = self._select(_row_sql(layout), layout, key, f"= {key[-1]}" if type(key[-1]) is int else None)
@@ -235,18 +253,19 @@ class RowCache:
     def _read_pages(self, layout: RowLayout, key: Key, numbers: range) -> dict[Key, _Block]:
         last = len(key) - 1
         wanted = f"BETWEEN {numbers.start << PAGE_BITS} AND {(numbers.stop << PAGE_BITS) - 1}"
-        lengths = [f"coalesce({one}, 0)" for column in layout.fields if (one := _length_sql(*column))]
-        if len(numbers) > 1 and lengths:
-            ((text_bytes,),) = self._select(f"system.main.sum({' + '.join(lengths)})", layout, key, wanted)
-            if (text_bytes or 0) > _RUN_BYTES:
-                return self._read_pages(layout, key, range(number := key[-1] >> PAGE_BITS, number + 1))
-        rows = sorted(self._select(_row_sql(layout), layout, key, wanted))  # Only the keys get compared.
+        columns = _run_sql(layout) if numbers[1:] else _row_sql(layout)
+        rows = sorted(self._select(columns, layout, key, wanted))  # Only the keys get compared.
         keys = [row[last] for row in rows]
         ends = [bisect_left(keys, number << PAGE_BITS) for number in (*numbers, numbers.stop)]
-        return {
-            (*key[:last], number): _Block(rows[start:end], len(key))
+        blocks = {
+            (*key[:last], number): block
             for number, (start, end) in zip(numbers, pairwise(ends), strict=True)
+            if (block := _Block(rows[start:end], len(key))).is_whole
         }
+        own = key[-1] >> PAGE_BITS
+        return (
+            blocks if page_of(key) in blocks else blocks | self._read_pages(layout, key, range(own, own + 1))
+        )
 
     def _select(self, columns: str, layout: RowLayout, key: Key, wanted: str | None) -> list[Row]:
         """A query by key. wanted: the condition on the key's last column, if that is not to be a parameter."""
@@ -263,7 +282,7 @@ class RowCache:
         self._resize(page, (page.size_bytes or _PAGE_BYTES) + _size_of(key, row) - replaced_bytes)
 
     def _store_block(self, name: tuple[str, Key], block: _Block) -> None:
-        page = self._pages.setdefault(name, _Page())
+        page = self._page(name)
         page.block, page.rows = block, {}
         self._resize(page, _PAGE_BYTES + block.size_bytes)
 
@@ -271,7 +290,9 @@ class RowCache:
         self.size_bytes += size_bytes - page.size_bytes
         page.size_bytes = size_bytes
         while self.size_bytes > self.limit_bytes:
-            self.size_bytes -= self._pages.popitem(last=False)[1].size_bytes
+            (table, number), evicted = self._pages.popitem(last=False)
+            self._tables[table].pages.remove(number)
+            self.size_bytes -= evicted.size_bytes
 
 
 def page_of(key: Key) -> Key:
@@ -282,21 +303,31 @@ def page_of(key: Key) -> Key:
 
 def _row_sql(layout: RowLayout) -> str:
     """The values of a row, followed by whether it is inexact."""
-    columns = (
-        name if at < len(layout.key) else _bounded(name, kind)
+    return f"{_bounded(layout, LONGEST_BYTES)}, {layout.is_inexact}"
+
+
+def _run_sql(layout: RowLayout) -> str:
+    """As `_row_sql`, with texts so short that a whole run of them has at most `_RUN_BYTES`."""
+    texts = [column for column in layout.fields[len(layout.key) :] if _length_sql(*column)]
+    longest_bytes = (_RUN_BYTES >> PAGE_BITS + _RUN_BITS) // max(len(texts), 1)
+    is_long = " OR ".join(is_long_sql(*column, longest_bytes) for column in texts) or "false"
+    state = f"CASE WHEN {is_long} THEN {_TOO_LONG} WHEN {layout.is_inexact} THEN 1 END"
+    return f"{_bounded(layout, longest_bytes)}, {state}"
+
+
+def _bounded(layout: RowLayout, longest_bytes: int) -> str:
+    """The columns without their long values, of which a page could have gigabytes."""
+    return ", ".join(
+        f"CASE WHEN NOT {long} THEN {name} END"
+        if at >= len(layout.key) and (long := is_long_sql(name, kind, longest_bytes))
+        else name
         for at, (name, kind) in enumerate(layout.fields)
     )
-    return f"{', '.join(columns)}, {layout.is_inexact}"
 
 
-def _bounded(name: str, kind: str) -> str:
-    """A column without its long values, of which a page could have gigabytes."""
-    return f"CASE WHEN NOT {long} THEN {name} END" if (long := is_long_sql(name, kind)) else name
-
-
-def is_long_sql(name: str, kind: str) -> str:
-    """SQL for whether the value of a column has more than LONGEST_BYTES; empty if none of its type can."""
-    return f"{length} > {LONGEST_BYTES}" if (length := _length_sql(name, kind)) else ""
+def is_long_sql(name: str, kind: str, longest_bytes: int = LONGEST_BYTES) -> str:
+    """SQL for whether the value of a column has more than so many bytes; empty if none of its type can."""
+    return f"{length} > {longest_bytes}" if (length := _length_sql(name, kind)) else ""
 
 
 def _length_sql(name: str, kind: str) -> str:

@@ -11,7 +11,7 @@ Leaves to others: commits (`commit.py`), what a crash left behind (`recovery.py`
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Set
 from contextlib import contextmanager, suppress
 
 from ..catalog.model import REFERENCE_SHARD
@@ -26,7 +26,7 @@ from .failures import REOPEN, behind
 from .memtable import Memtable
 from .pinned_parts import PinnedParts
 from .staged_writes import StagedWrites
-from .write_set import WriteSet
+from .write_set import TableKey, WriteSet
 
 CHECKPOINT_BYTES = 64 << 20
 CHECKPOINT_ENTRIES = 100_000
@@ -131,16 +131,21 @@ class ShardStore:
                 crashpoints.reach("abort-appended")
 
     def apply(
-        self, connection: duck.Connection, sequence: int, staged: duck.Connection | None = None
+        self,
+        connection: duck.Connection,
+        sequence: int,
+        staged: duck.Connection | None = None,
+        tables: Set[TableKey] | None = None,
     ) -> None:
         """Commit an open DuckDB transaction as the entry of this sequence. Called in WAL order, inside the gate.
 
-        staged: a second transaction that belongs to the same entry. No checkpoint can come between the two.
+        staged: a second transaction that belongs to the same entry. No checkpoint can come between the two. tables: all
+        that they have written, if that is known.
         Raises errors.Error; then the shard has failed, since its file no longer follows its log.
         """
         try:
             self.memtable.flush()  # Seldom: whoever commits has done it before the log had anything.
-            with interruption.undisturbed(), self.memtable.cache.changing(None):
+            with interruption.undisturbed(), self.memtable.cache.changing(None, tables):
                 if staged is not None:
                     self._execute(staged, "COMMIT")
                 self._execute(connection, "COMMIT")

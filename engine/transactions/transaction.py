@@ -93,7 +93,7 @@ class Transaction:
         """Whether it may log a commit despite an abort, which came too late or is not noticed yet. For any thread."""
         state = self.state
         is_unstopped = state is State.COMMITTING or (state is State.ACTIVE and self.failure is not None)
-        return is_unstopped and bool(self.writers or self.locked or self.defines)
+        return is_unstopped and bool(self.writers or self.write_sets or self.locked or self.defines)
 
     @property
     def has_written(self) -> bool:

@@ -8,17 +8,18 @@ Leaves to others: what it does between (`running`), the commit itself (`commit.p
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Hashable, Iterable, Sequence, Set
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence, Set
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
-from ..catalog.model import Table
+from ..catalog.model import REFERENCE_SHARD, Table
 from ..catalog.standby import takes_no_changes
 from ..errors import Error, OperationalError, SerializationError
 from ..sql.isolation import Isolation
 from ..storage import duck, interruption
 from ..storage.shard import alias
+from ..threads import meanwhile
 from .commit import CommitPipeline
 from .commit_holds import CommitHolds
 from .expression_indexes import ExpressionIndex, check_new_rows
@@ -95,7 +96,7 @@ class Transactions:
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
         self.staged = StagedWrites(time.monotonic)
-        self.prepared = PreparedTransactions(self.locks, self.active, self.staged)
+        self.prepared = PreparedTransactions(self.locks, self.active, self.staged, self.show)
         self.outcomes = {"committed": 0, "rolled back": 0}
         """How many have ended so."""
         self._counting = Lock()
@@ -134,6 +135,30 @@ class Transactions:
         """
         for number in list(self.stores) if numbers is None else numbers:
             self.stores[number].memtable.flush()
+
+    @contextmanager
+    def frozen(self, numbers: Collection[int]) -> Iterator[int]:
+        """As `gate.snapshot`, for a block that only begins DuckDB transactions: point writes commit meanwhile.
+
+        They stay in the memtables, so nobody waits for the flush but commits in DuckDB, which flush first.
+        """
+        shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
+        memtables = [self.stores[number].memtable for number in shards]
+        with ExitStack() as frozen, ExitStack() as gate:
+            for memtable in memtables:
+                memtable.wait()  # Else all commits would wait for another's flush.
+            last = gate.enter_context(self.gate.snapshot(()))
+            if filled := [memtable for memtable in memtables if not memtable.is_empty]:
+                for memtable in memtables:
+                    frozen.enter_context(memtable.frozen())
+                gate.close()
+                for memtable in filled[1:]:
+                    meanwhile(
+                        memtable.write_frozen, "duckraft-flush"
+                    )  # What fails there is tried again here.
+                for memtable in filled:
+                    memtable.write_frozen()
+            yield last
 
     def recover(self, instance: duck.Connection) -> list[ExpressionIndex]:
         """Finish what a crash interrupted, before anybody reads or writes. Raises errors.Error.
@@ -246,6 +271,11 @@ class Transactions:
             for writer in transaction.writers.values():
                 if not writer.changed:
                     writer.roll_back()
+                elif not writer.rows and not transaction.defines:
+                    # DDL, replay and resharding write without these locks, and take none in the same transaction.
+                    writer.tables = (
+                        tables_of({whole for whole, _ in transaction.locked}, (writer.number,)) or None
+                    )
             if writers:
                 self.check_takes_changes(transaction)
                 check_new_rows(transaction.writers, self.indexes_written(transaction))

@@ -13,6 +13,9 @@ from ..storage.operations import Operation
 from ..storage.row_writes import Field, Key, RowWrites
 from ..types import Row
 
+TableKey = tuple[str, str]
+"""As `Table.key`."""
+
 UNKNOWN: Row = ("unknown",)
 """The answer of a lookup that cannot tell. Compare it by identity. None is the answer for a key without a row."""
 
@@ -28,6 +31,7 @@ class RowLayout:
     is_inexact: SQL for whether a row has a value that it cannot hold after all, or that is too long.
     """
 
+    table: TableKey
     name: str
     fields: tuple[Field, ...]
     key: tuple[Field, ...]

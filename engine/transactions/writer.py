@@ -8,7 +8,7 @@ Leaves to others: when to commit and how (`store.py`, `commit.py`), the locks th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator, Set
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -21,7 +21,7 @@ from ..storage.row_writes import unmarked
 from ..storage.settings import Settings, deviating
 from ..types import Parameters
 from .staged_writes import roll_back_and_close
-from .write_set import WriteSet
+from .write_set import TableKey, WriteSet
 
 if TYPE_CHECKING:
     from .store import ShardStore
@@ -51,6 +51,8 @@ class ShardWriter:
         """What the memtable gets with the commit. Then there is no DuckDB transaction, and nothing else is changed."""
         self.staged: duck.Connection | None = None
         """In COMMIT PREPARED: the prepared transaction's own connection, which commits or rolls back with this one."""
+        self.tables: Set[TableKey] | None = None
+        """At its commit: all that it may have written, if that is known. The others stay in the row cache."""
         self.on_applied: Callable[[], None] | None = None
         """Called once its commit is applied, before anything else can happen to the shard."""
         self.summary: dict[Hashable, str] = {}
@@ -165,7 +167,7 @@ class ShardWriter:
         if self.rows:
             self.store.keep(self.rows, sequence)
         else:
-            self.store.apply(self.connection, sequence, self.staged)
+            self.store.apply(self.connection, sequence, self.staged, self.tables)
         if self.on_applied is not None:
             self.on_applied()
 

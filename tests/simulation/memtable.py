@@ -82,7 +82,7 @@ class Simulation:
                 RowCache, "_generation", property(lambda _: 0, lambda *_: None), create=True
             ),
             Bug.FLUSH_LEAVES_CACHE: patch.object(RowCache, "_follow"),
-            Bug.BULK_WRITE_LEAVES_CACHE: patch.object(RowCache, "_clear"),
+            Bug.BULK_WRITE_LEAVES_CACHE: patch.object(RowCache, "_drop"),
             Bug.RETRY_WRITES_TWICE: patch.object(shard, "last_applied", return_value=0),
         }.get(self._bug, nullcontext())
 
@@ -107,7 +107,7 @@ class Simulation:
     def _act(self):
         actions = [self._lookup] * 8 + [self._commit] * 6
         if not self._is_flushing:  # These would wait.
-            actions += [self._flush] * 3 + [self._bulk_write, self._new_catalog_version]
+            actions += [self._flush] * 2 + [self._snapshot, self._bulk_write, self._new_catalog_version]
         action = self._pick.choice(actions)
         self.counts[name := action.__name__[1:].replace("_", " ")] += 1
         if self._trace is not None:
@@ -144,6 +144,18 @@ class Simulation:
         finally:
             self._is_flushing = False
         self._expect(self._stored() in self._states[began:], "a flush gave other rows")
+
+    def _snapshot(self):
+        """As `Transactions.frozen`: others commit only once the writes are set aside."""
+        self._is_flushing = True
+        try:
+            with self._memtable.frozen():
+                moment = self._states[-1]
+                self._others()
+                self._memtable.write_frozen()
+                self._expect(self._stored() == moment, "a snapshot has other rows than those of its moment")
+        finally:
+            self._is_flushing = False
 
     def _bulk_write(self):
         """As `ShardStore.apply`. Its locks keep commits away, so it gives up if one came during its flush."""

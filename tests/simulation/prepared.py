@@ -32,9 +32,9 @@ from duckraft.engine.errors import Error, LockTimeoutError
 from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.storage.operations import Operation, of_commit
 from duckraft.engine.testing import crashpoints
-from duckraft.engine.transactions import recovery, writer
+from duckraft.engine.transactions import prepared, recovery, writer
 from duckraft.engine.transactions.pinned_parts import PinnedParts
-from duckraft.engine.transactions.prepared import Head
+from duckraft.engine.transactions.prepared import Head, ending_rows
 
 from .events import Violation
 
@@ -60,6 +60,8 @@ class Bug(Enum):
     """A checkpoint releases the WAL records of a prepared transaction without storing its operations."""
     PINNED_AFTER_THE_END = auto()
     """The operations of a transaction stay pinned when it has ended."""
+    WRITE_SETS_OF_HOME_ONLY = auto()
+    """A transaction that has only write sets commits those of the shard with its head."""
 
 
 def _executing(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
@@ -70,6 +72,10 @@ def _forgetting(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
     return of_commit(() if b"STORE PREPARED" in last else earlier, last)
 
 
+def _ending_at_home(head, write_sets):
+    return {head.home: ending_rows(head, write_sets)[head.home]}
+
+
 _PATCHES: Mapping[Bug, tuple[object, str, object]] = {
     Bug.REPLAY_EXECUTES_PREPARED: (recovery, "of_commit", _executing),
     Bug.REPLAY_FORGETS_RECORDS: (recovery, "of_commit", _forgetting),
@@ -77,6 +83,7 @@ _PATCHES: Mapping[Bug, tuple[object, str, object]] = {
     Bug.ROWS_LEFT_BEHIND: (Head, "stored_on", property(lambda head: (head.home,))),
     Bug.CHECKPOINT_DROPS_PINNED: (PinnedParts, "store", lambda self: self._pinned.clear()),
     Bug.PINNED_AFTER_THE_END: (PinnedParts, "remove", lambda *_: None),
+    Bug.WRITE_SETS_OF_HOME_ONLY: (prepared, "ending_rows", _ending_at_home),
 }
 
 
@@ -161,6 +168,8 @@ class Simulation:
         """Begin a transaction whose writes do not commute; the rows that it sees afterwards."""
         rng, rows = self._rng, self._model.committed[table]
         level = rng.choice(("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"))
+        if level != "REPEATABLE READ" and rng.random() < 0.5:
+            return self._write_by_key(table, level)
         self._execute(f"BEGIN ISOLATION LEVEL {level}")
         for _ in range(rng.randint(1, 2)):
             if rng.random() < 0.2:
@@ -174,6 +183,29 @@ class Simulation:
             rows = rows + [(k, 0) for k in range(first, self._next_key)]
             rows = [(k, v + k) for k, v in rows if (v + k) % 3 != remainder]
         return rows
+
+    def _write_by_key(self, table: str, level: str) -> Rows:
+        """As `_write`, with point statements. Each shape takes a write set once DuckDB has run it."""
+        insert, update, delete = (
+            f"INSERT INTO {table} VALUES ({{}}, 1)",
+            f"UPDATE {table} SET v = v + v WHERE k = {{}}",
+            f"DELETE FROM {table} WHERE k = {{}}",
+        )
+        for sql in ("BEGIN", insert, update, delete, "ROLLBACK", f"BEGIN ISOLATION LEVEL {level}"):
+            self._execute(sql.format(self._next_key))
+        rows = dict(self._model.committed[table])
+        for _ in range(3):
+            key, self._next_key = self._next_key, self._next_key + 1
+            self._execute(insert.format(key))
+            rows[key] = 1
+        if TABLES[table]:
+            doubled, deleted = self._rng.sample(list(rows), 2)
+            self._execute(update.format(doubled))
+            self._execute(delete.format(deleted))
+            rows[doubled] *= 2
+            del rows[deleted]
+        self.counts["with write sets"] += bool(self._session.transaction.write_sets)
+        return list(rows.items())
 
     def _finish(self, sql: str, after: Model) -> None:
         """Run the statement that makes a step durable, and perhaps crash during or after it."""

@@ -78,24 +78,29 @@ class Preparing:
         try:
             head = registry.detach(prepared, owner)
             changed = [writer for writer in writers if writer.changed]
-            is_large = any(writer.store.log is not None and writer.is_large for writer in changed)
-            by_reference = is_large and registry.may_log_once()
+            is_large = any(writer.is_large for writer in changed)
+            by_reference = is_large and own.shared.wal is not None and registry.may_log_once()
             numbers = head.shards if by_reference else (head.home,)
             with registry.tables_on(numbers) as lacking, own.changing("PREPARE TRANSACTION") as keeping:
                 keeping.is_counted = False
                 keeping.modes = {*head.modes, stored.ON_MOST_NODES}
                 if by_reference:
                     keeping.log_id = transaction.log_id  # Its commit includes the records logged so far.
-                with own.atomic(numbers) as targets:
-                    # After the writers exist: from then on, a failover aborts `keeping` itself.
-                    if prepared.is_lost:
-                        raise SerializationError("transaction aborted: another node has become the primary")
+                with own.atomic(numbers if is_large else sorted(lacking)) as targets:
                     for number in lacking:
                         stored.create_table(targets[number])
                     if by_reference:
                         head = stored.write_by_reference(head, changed, targets)
-                    else:
+                    elif is_large:
                         head = stored.write_by_value(head, changed, targets[head.home])
+                    else:
+                        head = stored.with_operations(head, changed)
+                keeping.write_sets[head.home] = stored.head_rows(head)
+                # After it has writes: from then on, a failover aborts `keeping` itself.
+                if prepared.is_lost:
+                    raise SerializationError("transaction aborted: another node has become the primary")
+            if not is_large and all(writer.rows for writer in changed):
+                prepared.write_sets = {writer.number: writer.rows for writer in changed if writer.rows}
         except BaseException as error:
             own.shared.staged.discard(transaction.id)
             if own.shared.cluster_log is None and not _is_undone(error, keeping):
@@ -139,10 +144,13 @@ class Preparing:
             ending.is_decided = True
             if commits:
                 ending.locked = head.changes
-            with own.atomic(sorted({*head.stored_on, *(head.shards if commits else ())})) as writers:
-                if commits:
-                    self._apply(head, writers, pinned)
-                stored.erase(head, writers)
+            if prepared.write_sets is not None:
+                ending.write_sets = stored.ending_rows(head, prepared.write_sets if commits else {})
+            else:
+                with own.atomic(sorted({*head.stored_on, *(head.shards if commits else ())})) as writers:
+                    if commits:
+                        self._apply(head, writers, pinned)
+                    stored.erase(head, writers)
             registry.check(prepared)
 
     @contextmanager

@@ -180,10 +180,10 @@ class SessionSnapshots:
         if connection is not None and any(writer.connection is connection for writer in writers.values()):
             run()  # A writer's snapshot has all that it reads.
             return
-        self._shared.show(numbers)
         before = gate.commits
         if before == self._commits_seen and gate.quiet and not writers:
             # Nobody has committed for a while: it costs less to look again if somebody does than to take a snapshot.
+            self._shared.show(numbers)
             run()
             if gate.commits == before:
                 return
@@ -192,8 +192,9 @@ class SessionSnapshots:
             if transaction is not None and writers:
                 self.refresh(transaction, numbers)
             else:
-                with gate.snapshot(numbers) as self._commits_seen:
-                    self._begin_reading(connection or self._connections.gateway, numbers)
+                reader = connection or self._connections.gateway
+                with self._shared.frozen(numbers) as self._commits_seen:
+                    self._begin_reading(reader, numbers)
             run()
         except BaseException:
             with suppress(Error):
@@ -206,9 +207,9 @@ class SessionSnapshots:
         if transaction is not None and self._stands_still(transaction):
             self._hold(transaction)
             return
-        self._shared.show(numbers)
-        with self._shared.gate.snapshot(numbers):
-            self._begin_reading(self._connections.gateway, numbers)
+        reader = self._connections.gateway
+        with self._shared.frozen(numbers):
+            self._begin_reading(reader, numbers)
 
     def begin_snapshot(self, connection: duck.Connection) -> None:
         """Begin a DuckDB transaction that sees all shards as of one moment, on a connection of the caller's own."""

@@ -1,4 +1,4 @@
-"""A large prepared transaction is executed and logged once, and every reader of the WAL reproduces it."""
+"""A prepared transaction is executed once, and every reader of the WAL reproduces it."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -13,7 +14,7 @@ from duckraft.engine.backup.restoring import Target
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
 from duckraft.engine.gateway.connections import preparing
-from duckraft.engine.storage import operations
+from duckraft.engine.storage import duck, operations
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.transactions import prepared, store, writer
 from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
@@ -33,6 +34,14 @@ LOAD = (
 PREPARE, COMMIT = "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'"
 TOTALS = "SELECT count(*), sum(v) FROM t"
 EMPTY, LOADED = [(0, None)], [(ROWS, 2 * ROWS)]
+POINTS = (
+    "BEGIN",
+    *(f"INSERT INTO t VALUES ({key}, 1, 'x')" for key in range(6)),
+    "UPDATE t SET v = 5 WHERE id = 1",
+)
+WARM_UP = (*POINTS, PREPARE, "ROLLBACK PREPARED 'p'")
+"""After it, these statements take write sets."""
+WRITTEN = [(6, 10)]
 
 
 @pytest.fixture(autouse=True)
@@ -61,7 +70,7 @@ def wal_bytes(database: Database) -> int:
 
 
 def is_by_reference(database: Database) -> bool:
-    (head,) = prepared.stored(database.gateway.instance)
+    (head,) = database.gateway.transactions.prepared.stored(database.gateway.instance)
     return bool(head.references)
 
 
@@ -259,3 +268,53 @@ def test_a_change_stream_shows_it_at_the_commit(tmp_path: Path) -> None:
             assert sorted((kind, *row[:2]) for kind, row in changes) == [
                 ("insert", k, 2) for k in range(ROWS)
             ]
+
+
+@pytest.mark.quick
+def test_point_writes_are_prepared_and_committed_without_duckdb(database: Database) -> None:
+    session = database.session()
+    for sql in (*WARM_UP, *POINTS):
+        session.execute(sql)
+    with patch.object(duck, "execute", side_effect=AssertionError):
+        session.execute(PREPARE)
+        session.execute(COMMIT)
+    assert run(database, TOTALS) == WRITTEN
+    assert not database.gateway.transactions.prepared.stored(database.gateway.instance)
+
+
+def test_point_writes_can_be_committed_again_after_a_full_disk(database: Database) -> None:
+    run(database, *WARM_UP, *POINTS, PREPARE)
+    full = OperationalError("no space is left", sqlstate="53100")
+    with (
+        patch.object(SegmentedLog, "append", side_effect=full),
+        pytest.raises(OperationalError, match="no space"),
+    ):
+        run(database, COMMIT)
+    assert run(database, TOTALS) == EMPTY
+    assert run(database, COMMIT, TOTALS) == WRITTEN
+
+
+@pytest.mark.parametrize("returns", [False, True])
+def test_point_writes_stay_prepared_across_elections(members: Members, returns: bool) -> None:
+    primary = members.primary()
+    run(primary.database, *WARM_UP, *POINTS, PREPARE)
+    for member in (others(members, primary)[0], *([primary] if returns else ())):
+        members.primary().replica.journal.driver.transfer_leadership(member.number)
+        wait_for(lambda member=member: member.replica.is_primary and members.primary() is member)
+    with pytest.raises(LockTimeoutError):
+        run(members.primary().database, "SET lock_timeout = '1ms'", "DELETE FROM t")
+    members.primary().run(COMMIT)
+    check_all_have(members, WRITTEN)
+
+
+def test_point_writes_reach_a_restore_and_a_change_stream(tmp_path: Path) -> None:
+    with following.archived(tmp_path, TABLE) as connection:
+        before = following.now(connection)
+        following.run(connection, *WARM_UP, *POINTS, PREPARE, COMMIT)
+        (changes,) = following.told(connection, before, "t")
+        assert sorted((kind, *row[:2]) for kind, row in changes) == [
+            ("insert", key, 5 if key == 1 else 1) for key in range(6)
+        ]
+    with restored(tmp_path) as session:
+        assert rows(session, TOTALS) == WRITTEN
+        assert not session.database.gateway.transactions.prepared.names

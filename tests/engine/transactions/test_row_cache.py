@@ -39,17 +39,17 @@ def test_a_page_gives_the_values_of_duckdb(database):
     assert cache.get(layout, ("b", -4)) is cache.get(layout, ("a", 0)) is UNKNOWN
 
 
-def test_a_second_page_of_a_run_brings_the_whole_run(database):
+def test_once_the_size_of_pages_is_known_a_miss_brings_a_whole_run(database):
     cache, layout = cache_of(
         database,
         "CREATE TABLE t (k INT PRIMARY KEY, v INT)",
         "INSERT INTO t SELECT range, -range FROM range(20000)",
     )
-    cache.load(layout, (0,), expects_neighbors=True)
-    assert cache.get(layout, (1024,)) is UNKNOWN
+    cache.load(layout, (17000,), expects_neighbors=True)
+    assert cache.get(layout, (18000,)) is UNKNOWN
     assert cache.load(layout, (5000,), expects_neighbors=True) == (5000, -5000)
     assert [cache.get(layout, (key,)) for key in range(16384)] == [(key, -key) for key in range(16384)]
-    assert cache.get(layout, (16384,)) is UNKNOWN
+    assert cache.get(layout, (-1,)) is UNKNOWN
     assert cache.size_bytes < 20 * 16384
 
 
@@ -58,9 +58,9 @@ def test_no_run_is_read_that_would_push_out_other_pages(database):
         database, "CREATE TABLE t (k INT PRIMARY KEY)", "INSERT INTO t FROM range(20000)"
     )
     cache.limit_bytes = 50_000
-    for key in (0, 5000):
+    for key in (17000, 5000):
         cache.load(layout, (key,), expects_neighbors=True)
-    assert [cache.get(layout, (key,)) for key in (1, 2000, 5001)] == [(1,), UNKNOWN, (5001,)]
+    assert [cache.get(layout, (key,)) for key in (17001, 2000, 5001)] == [(17001,), UNKNOWN, (5001,)]
 
 
 def test_a_small_page_brings_no_run_of_long_rows(database):
@@ -69,6 +69,7 @@ def test_a_small_page_brings_no_run_of_long_rows(database):
         "CREATE TABLE t (k INT PRIMARY KEY, s VARCHAR)",
         "INSERT INTO t SELECT range, repeat('x', 2000) FROM range(1023, 4096)",
     )
-    for key in (0, 1024):
+    for key in (-1, 1024):
         cache.load(layout, (key,), expects_neighbors=True)
-    assert cache.get(layout, (2048,)) is UNKNOWN
+    found = [cache.get(layout, (key,)) for key in (1023, 1025, 2048, 4096)]
+    assert found == [UNKNOWN, (1025, "x" * 2000), UNKNOWN, None]

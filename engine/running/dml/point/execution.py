@@ -300,7 +300,7 @@ class _Execution:
         """Read the pages of these keys, unless that would take longer than DuckDB's query, or be in vain."""
         pages = {(number, page_of(key)): (number, key) for number, key in missed}
         caches = {number: self._transactions.shared.stores[number].memtable.cache for number, _ in pages}
-        are_settled = [cache.note_miss() for cache in caches.values()]
+        are_settled = [cache.note_miss(self._plan.table.layout) for cache in caches.values()]
         if not all(are_settled) or len(pages) > _MISSES_PER_SHARD * len(caches):
             raise UnsupportedError
         for number, key in pages.values():

@@ -113,7 +113,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     defaults = {one.column.name: one.default for one in described.insertable if one.default is not None}
     return PointTable(
         table,
-        RowLayout(user_table(table), fields, fields[: len(key)], is_inexact),
+        RowLayout(table.key, user_table(table), fields, fields[: len(key)], is_inexact),
         columns,
         tuple(
             zip(map(names.index, shard_key), types_of(table.strategy.key) if shard_key else (), strict=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from unittest.mock import patch
@@ -12,6 +13,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck
+from duckraft.engine.transactions.memtable import Memtable
 
 TABLE = """CREATE TABLE t (
     tenant VARCHAR(8), id INT, n INT NOT NULL DEFAULT 0 CHECK (n >= 0), made TIMESTAMPTZ DEFAULT now(), span INTERVAL,
@@ -48,6 +50,46 @@ def test_they_do_not_call_duckdb(warm):
         warm.execute(ADD, [2, 1])
         warm.execute("COMMIT")
     assert warm.execute("SELECT id, n, made <= now() FROM t").fetchall() == [(1, 2, True)]
+
+
+def test_a_bulk_write_evicts_only_its_own_table(warm):
+    warm.execute("CREATE TABLE other AS SELECT range AS k FROM range(100)")
+    for _ in range(2):
+        assert warm.execute(READ, [1]).fetchall() == [(0,)]
+    warm.execute("UPDATE t SET n = n + 1")
+    assert warm.execute(READ, [1]).fetchall() == [(1,)]
+    warm.execute("DELETE FROM other")
+    with patch.object(duck, "execute", side_effect=AssertionError):
+        assert warm.execute(READ, [1]).fetchall() == [(1,)]
+
+
+def test_point_writes_commit_while_a_scan_flushes(database, session):
+    session.execute("CREATE TABLE c (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)")
+    session.execute("INSERT INTO c SELECT range, 0 FROM range(8)")
+
+    def add_to_all():
+        session.execute("BEGIN")
+        for key in range(8):
+            session.execute("UPDATE c SET v = v + 1 WHERE k = ?", [key])
+        session.execute("COMMIT")
+
+    def paused(*arguments, write=Memtable._write, **options):
+        flushing.set()
+        assert go_on.wait(30)
+        write(*arguments, **options)
+
+    flushing, go_on = threading.Event(), threading.Event()
+    reader, query = database.session(), "SELECT min(v), max(v) FROM c"
+    add_to_all()
+    assert reader.execute(query).fetchall() == [(1, 1)]
+    add_to_all()
+    with patch.object(Memtable, "_write", paused), ThreadPoolExecutor(1) as pool:
+        scan = pool.submit(lambda: reader.execute(query).fetchall())
+        assert flushing.wait(30)
+        add_to_all()
+        go_on.set()
+        assert scan.result() == [(2, 2)]
+    assert reader.execute(query).fetchall() == [(3, 3)]
 
 
 def test_serial_keys_wait_in_the_memtable(database, session):
