@@ -18,8 +18,8 @@ from ...sql.classify import StatementKind
 from ...sql.fingerprint import number_parameters
 from ...sql.insert import parse_insert
 from ...sql.reader import Reader
-from ...sql.several import on_one, truncated_names
 from ...sql.sequences import drawing_texts
+from ...sql.several import on_one, truncated_names
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...types import quote_identifier
