@@ -252,7 +252,7 @@ def test_rows_that_only_a_transaction_sees_are_carried_by_arrow_or_not_at_all() 
     duck.execute(connection, "BEGIN")
     duck.execute(connection, "CREATE TABLE t AS SELECT 1 AS n, union_value(a := 1) AS u")
     assert len(list(rows_of(connection, "SELECT n FROM t", ["INTEGER"]))) == 1
-    with pytest.raises(NotSupportedError, match="UNION"):
+    with pytest.raises(NotSupportedError, match="cannot be modified"):
         list(rows_of(connection, "SELECT u FROM t", ["UNION(a INTEGER)"]))
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.catalog.model import Table
 from duckraft.engine.database import Database
-from duckraft.engine.errors import DataError, NotSupportedError, ProgrammingError
+from duckraft.engine.errors import DataError, ProgrammingError
 from duckraft.engine.gateway.connections.overlay import Overlay
 from duckraft.engine.planner.moving import JoinStrategy
 from duckraft.engine.planner.plan import Plan
@@ -424,12 +424,10 @@ def test_a_union_whose_member_is_null_is_what_it_was(session: Session) -> None:
 
 
 @pytest.mark.quick
-def test_values_that_do_not_travel_are_refused(session: Session) -> None:
+def test_a_union_in_a_tuple_is_seen(session: Session) -> None:
     session.execute(
         "CREATE TABLE n SHARD BY EVENLY SHARDS 3 AS SELECT row(1, 2::UNION(a INTEGER)) AS v FROM range(9)"
     )
     with begun(session, {0: "INSERT INTO n FROM n"}) as writers:
-        with pytest.raises(NotSupportedError, match="cannot be transferred"):
-            seen(session, writers, "SELECT * FROM n")
-        assert seen(session, writers, "SELECT count(*) FROM n") == [(12,)]
+        assert seen(session, writers, "SELECT * FROM n") == [((1, 2),)] * 12
         assert left_behind(session) == []
