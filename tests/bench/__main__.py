@@ -40,6 +40,7 @@ from . import (
     start,
     stream,
     tools,
+    upgrade,
     wide,
     wire,
     write,
@@ -64,6 +65,7 @@ def main() -> None:
 
 main.add_command(analytics.tpcds)
 main.add_command(oltp.oltp)
+main.add_command(upgrade.upgrade)
 main.add_command(analytics.dashboard)
 
 
