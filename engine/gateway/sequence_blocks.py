@@ -59,10 +59,13 @@ class SequenceBlocks:
 
     def refuse_draws(self, sql: str) -> None:
         """Raise OperationalError if a statement of a standby names a sequence of the catalog to move it on."""
-        if draws(sql):
-            named = {name[-1].lower() for name in (*sequence_names(sql), *sequence_names(sql, "setval"))}
-            if any(sequence.key[1] in named for sequence in self._gateway.catalog.sequences):
-                raise takes_no_changes()
+        if draws(sql) and self.advances_any(sql):
+            raise takes_no_changes()
+
+    def advances_any(self, sql: str) -> bool:
+        """Whether a text gives `nextval` or `setval` the name of a sequence of the catalog."""
+        named = {name[-1].lower() for name in (*sequence_names(sql), *sequence_names(sql, "setval"))}
+        return any(sequence.key[1] in named for sequence in self._gateway.catalog.sequences)
 
     def restore(self) -> None:
         """Make the sequences of the catalog at the gateway, each behind its last block. Raises errors.Error."""

@@ -15,8 +15,6 @@ from ..types import quote_identifier, quote_string
 from .lexer import significant
 from .names import name_at
 
-VERBS = ("nextval", "setval")
-"""The functions that advance a sequence."""
 _DRAWS = re.compile(r"\b(?:next|set)val\b", re.IGNORECASE)
 _REASON = "only the gateway can draw from it"
 _REASON_IN_GROUPS = "a group of nodes cannot draw from it"
@@ -32,12 +30,12 @@ def draws(text: str) -> bool:
 
 
 def drawing_texts(text: str, macros: Mapping[str, str]) -> list[str]:
-    """Of a text and the macros that it calls, directly or not, those that call one of `VERBS`."""
+    """Of a text and the macros that it calls, directly or not, those that call `nextval` or `setval`."""
     texts, found = [text], []
     for one in texts:  # It grows.
         called = {name.identifier.lower() for name, then in pairwise(significant(one)) if then.text == "("}
         texts += [macros[name] for name in called & macros.keys() if macros[name] not in texts]
-        found += [one] if called.intersection(VERBS) else []
+        found += [one] if called & {"nextval", "setval"} else []
     return found
 
 

@@ -152,10 +152,8 @@ class Transactions:
                 for memtable in memtables:
                     frozen.enter_context(memtable.frozen())
                 gate.close()
-                for memtable in filled[1:]:
-                    meanwhile(
-                        memtable.write_frozen, "duckraft-flush"
-                    )  # What fails there is tried again here.
+                for memtable in filled[1:]:  # What fails in these threads is tried again below.
+                    meanwhile(memtable.write_frozen, "duckraft-flush")
                 for memtable in filled:
                     memtable.write_frozen()
             yield last

@@ -10,7 +10,6 @@ import random
 import sys
 import tempfile
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from unittest.mock import patch
@@ -19,11 +18,14 @@ import click
 import psycopg
 
 from duckraft.engine.errors import OperationalError
-from tests.cluster.processes import PATIENCE_S, Cluster
+from tests.cluster.processes import Cluster
+from tests.engine.replication.in_process import wait_for
 
 from .report.run import check_out
 
-_ACCOUNTS, _CLIENTS, _BETWEEN_S = 100, 3, 4.0
+_ACCOUNTS, _CLIENTS = 100, 3
+_TRANSFERS_BETWEEN = 200
+"""So many must be acknowledged before the first restart, and after each."""
 _TABLES = (
     "CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT)",
     f"INSERT INTO account SELECT range, 0 FROM range({_ACCOUNTS})",
@@ -36,9 +38,9 @@ _WRONG_BALANCES = """
 """
 
 
-def _transfers(cluster, first, stop):
-    """Run transfers until told to stop; the ids of those that were acknowledged."""
-    pick, acknowledged, number = random.Random(first), [], first
+def _transfers(cluster, first, stop, acknowledged):
+    """Run transfers until told to stop, and list the ids of those that were acknowledged."""
+    pick, number = random.Random(first), first
     while not stop.is_set():
         host, port = pick.choice(list(cluster.nodes.values())).place.postgres.split(":")
         try:
@@ -52,8 +54,12 @@ def _transfers(cluster, first, stop):
                     connection.commit()
                     acknowledged.append(number)
         except psycopg.OperationalError:
-            time.sleep(0.1)
-    return acknowledged
+            stop.wait(0.1)  # A stopped node refuses at once.
+
+
+def _wait_for_more(acknowledged):
+    wanted = len(acknowledged) + _TRANSFERS_BETWEEN
+    wait_for(lambda: len(acknowledged) >= wanted)
 
 
 def _answers(node):
@@ -68,11 +74,7 @@ def _upgrade(cluster, node):
     other.ask(f"DRAIN NODE {node.name}")
     node.stop()
     node.start()
-    ends_s = time.monotonic() + PATIENCE_S
-    while not _answers(node) or other.ask(_IS_IN_SYNC.format(node.name)) != [(True,)]:
-        if time.monotonic() > ends_s:
-            raise click.ClickException(f"{node.name} has not caught up")
-        time.sleep(0.2)
+    wait_for(lambda: _answers(node) and other.ask(_IS_IN_SYNC.format(node.name)) == [(True,)])
     other.ask(f"RESUME NODE {node.name}")
     cluster.wait_until_healthy()
 
@@ -92,18 +94,22 @@ def upgrade(revision):
             primary = cluster.primary()
             for sql in _TABLES:
                 primary.ask(sql)
-            clients = [pool.submit(_transfers, cluster, first, stop) for first in range(_CLIENTS)]
+            acknowledged = []
+            clients = [
+                pool.submit(_transfers, cluster, first, stop, acknowledged) for first in range(_CLIENTS)
+            ]
             for node in sorted(cluster.nodes.values(), key=lambda one: one is primary):
-                time.sleep(_BETWEEN_S)
+                _wait_for_more(acknowledged)
                 _upgrade(cluster, node)
                 click.echo(
                     f"{node.name} upgraded at {node.ask('SELECT count(*) FROM transfer')[0][0]} transfers"
                 )
-            time.sleep(_BETWEEN_S)
+            _wait_for_more(acknowledged)
             stop.set()
-            acknowledged = {number for client in clients for number in client.result()}
+            for client in clients:
+                client.result()
             for node in cluster.nodes.values():
-                lost = acknowledged - {number for (number,) in node.ask("SELECT id FROM transfer")}
+                lost = set(acknowledged) - {number for (number,) in node.ask("SELECT id FROM transfer")}
                 if lost or node.ask(_WRONG_BALANCES) != [(0,)] or cluster.bugs():
                     raise click.ClickException(
                         f"{node.name} lost {len(lost)} transfers, or has wrong balances"

@@ -12,7 +12,6 @@ from ...participants.markers import LOCKED, is_coordinator
 from ...results.result import Result
 from ...sql.classify import StatementKind
 from ...sql.isolation import Isolation
-from ...sql.sequences import VERBS, sequence_names
 from ...sql.statement import Statement
 from ...sql.target import name_of_target
 from ...sql.within import changes_within
@@ -153,8 +152,7 @@ def _refuse_draws_in_returning(context: Context, sql: str, *, is_listed: bool) -
     from .job import without_returning
 
     texts = drawing(context, sql[len(without_returning(sql)) :])
-    named = {name[-1].lower() for text in texts for verb in VERBS for name in sequence_names(text, verb)}
-    if texts and (is_listed or any(one.key[1] in named for one in context.gateway.catalog.sequences)):
+    if any(is_listed or context.gateway.sequences.advances_any(text) for text in texts):
         raise NotSupportedError(
             "nextval and setval are not supported in RETURNING of this statement",
             hint="Store the value in a column and return that, or call the function in a separate statement.",

@@ -148,10 +148,8 @@ def is_returned_here(context: Context, event: Event) -> bool:
 
     DuckDB invalidates its whole instance if RETURNING advances a sequence of another database than the table's.
     """
-    participant, returning = (
-        participant_of(context.gateway, context.connections, event.table),
-        event.returning or "",
-    )
+    participant = participant_of(context.gateway, context.connections, event.table)
+    returning = event.returning or ""
     return bool(drawing(context, returning)) or not participant.can_evaluate(returning)
 
 

@@ -242,7 +242,8 @@ def _shape(sql: str) -> str:
     inserted = _inserted_values(lexemes)
     is_listed = False  # Among the constants of an IN (…).
     for at, lexeme in enumerate(lexemes):
-        is_argument = at + 1 < len(lexemes) and lexemes[at + 1].text == "."  # As in 'ids'.nextval().
+        # As in 'ids'.nextval(), where a comment may come before the dot.
+        is_argument = any(one.text == "." or one.kind is Kind.COMMENT for one in lexemes[at + 1 : at + 2])
         is_plain = lexeme.kind is Kind.STRING and lexeme.text.startswith("'") and not is_argument
         is_value = lexeme.kind is Kind.NUMBER or (
             is_plain and (is_listed or before in _COMPARISONS or at in inserted)

@@ -36,6 +36,7 @@ def test_inserted_strings_need_no_new_check(bob):
         "INSERT INTO log VALUES ('a', NULL), (nextval('{}'), NULL)",
         "INSERT INTO log VALUES ('{}'.nextval(), NULL)",
         "SELECT 1 = '{}'.nextval()",
+        "SELECT 1 = '{}' /* between */ .nextval()",
     ],
 )
 def test_a_string_that_names_a_sequence_is_checked(bob, sql):
