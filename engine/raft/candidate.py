@@ -32,6 +32,9 @@ class Candidate:
         self._ticks_left -= 1
         return Next.PRE_CANDIDATE if self._ticks_left <= 0 else None
 
+    def wake(self) -> None:
+        """A candidate never quiesces."""
+
     def hears_leader(self) -> bool:
         return False
 

@@ -29,6 +29,7 @@ from .messages import (
     InstallSnapshot,
     Message,
     Proposal,
+    Quiesce,
     ReadReply,
     ReadRequest,
     SnapshotReply,
@@ -55,6 +56,7 @@ _FIXED: dict[type[Message], tuple[int, struct.Struct]] = {
     TimeoutNow: (9, struct.Struct("<")),
     ReadRequest: (12, struct.Struct("<Q")),
     ReadReply: (13, struct.Struct("<QQ")),
+    Quiesce: (14, struct.Struct("<Q")),
 }
 """The kinds whose own fields are numbers and truth values only: number of the kind, layout."""
 

@@ -17,6 +17,9 @@ take what does not concern it, and `light_messages` has what may leave: so other
 Follows Diego Ongaro's dissertation (2014): PreVote and CheckQuorum (9.6, 6.2), so that servers that are cut off depose
 nobody, ReadIndex (6.4), membership changes of one server with learners (4.1, 4.2.1), transfer of leadership (3.10),
 snapshots in pieces (5.1), and pipelining, with the leader's disk in parallel (10.2.1).
+
+An idle group *quiesces*: it stops ticking until a request or a message wakes it. That only delays elections, so safety
+does not depend on it. Liveness depends on a failure detector that withdraws `allow_quiescence`.
 Promises: what `Ready.committed` says on any server is said by all, in the same order; a read served at a `ReadState`
 sees every command that was committed on any server when the read was asked for.
 Leaves to others: each role's part (`follower.py`, `candidate.py`, `leader.py`); exactly-once: of a message that the
@@ -48,6 +51,7 @@ from .messages import (
     Message,
     Persisted,
     Proposal,
+    Quiesce,
     ReadReply,
     ReadRequest,
     Snapshot,
@@ -56,7 +60,7 @@ from .messages import (
 )
 from .state import Next, ReadState, Reason, Refused, Role, Settings, State
 
-_FROM_LEADER = (Append, Heartbeat, InstallSnapshot)
+_FROM_LEADER = (Append, Heartbeat, InstallSnapshot, Quiesce)
 _LIGHT = (Heartbeat, HeartbeatReply, AppendReply, ReadRequest, ReadReply)
 """What changes neither the log nor the term of a server that has the sender's term."""
 
@@ -128,6 +132,21 @@ class Raft:
         """For reading only."""
         return self._state.log
 
+    @property
+    def is_quiescent(self) -> bool:
+        """Whether ticks are ignored."""
+        return self._state.is_quiescent
+
+    def allow_quiescence(self, is_allowed: bool) -> None:
+        """Whether all members are alive and understand Quiesce, as far as a failure detector knows."""
+        self._state.may_quiesce = is_allowed
+        if not is_allowed:
+            self._wake()
+
+    def tolerate(self, slack_ticks: int) -> None:
+        """Bear a longer silence of servers that are slow. It does not apply after `lose_contact`."""
+        self._state.slack_ticks = slack_ticks
+
     def go_by(self, settings: Settings) -> None:
         """Behave otherwise from now on."""
         self._state.settings = settings
@@ -149,6 +168,7 @@ class Raft:
 
     def lose_contact(self, server: int) -> None:
         """There is no connection to a server. It is a hint: no election comes before the shortest timeout."""
+        self._wake()
         if isinstance(self._role, Follower) and self._state.leader == server:
             self._role.miss_leader()
 
@@ -159,6 +179,7 @@ class Raft:
 
         A follower hands it on to its leader, which may refuse it without a word. Raises Refused.
         """
+        self._wake()
         if isinstance(self._role, Leader):
             self._role.propose(EntryKind.COMMAND, data)
         else:
@@ -166,6 +187,7 @@ class Raft:
 
     def propose_change(self, change: Change) -> None:
         """Have the membership changed, once the change before it is committed. Goes the way of `propose`."""
+        self._wake()
         if isinstance(self._role, Leader):
             self._role.change(change)
         else:
@@ -176,6 +198,7 @@ class Raft:
 
         context: up to 64 bits; no read of this server may ever have had the same, also before it was restarted.
         """
+        self._wake()
         if isinstance(self._role, Leader):
             self._role.read(self.id, context)
         else:
@@ -185,6 +208,7 @@ class Raft:
         """As the leader, have another voter take over, if it can within an election timeout. Raises Refused."""
         if not isinstance(self._role, Leader):
             raise Refused(Reason.NOT_LEADER)
+        self._wake()
         self._role.transfer(to)
 
     def compact(self, index: int, data: bytes) -> Snapshot:
@@ -194,6 +218,11 @@ class Raft:
         """
         settings = self._state.settings
         return self._state.log.compact(index, data, settings.trailing_entries, settings.trailing_bytes_max)
+
+    def _wake(self) -> None:
+        if self._state.is_quiescent:
+            self._state.is_quiescent = False
+            self._role.wake()
 
     def _known_leader(self) -> int:
         leader = self._state.leader
@@ -205,10 +234,12 @@ class Raft:
 
     def tick(self) -> None:
         """One unit of time has passed; see Settings."""
-        self._become(self._role.tick())
+        if not self._state.is_quiescent:
+            self._become(self._role.tick())
 
     def step(self, message: Message) -> None:
         """A message came. One from a server that this one does not know is as good as any other."""
+        self._wake()
         term = self._state.term
         if message.term > term:
             if not self._enter_term_of(message):
@@ -231,13 +262,14 @@ class Raft:
             or isinstance(self._role, Candidate)
         ):
             return False
+        self._wake()
         self._become(self._role.receive(message))
         return True
 
     def tick_light(self) -> None:
         """One unit of time has passed while the disk writes: it counts for a leader, from whom others want to hear."""
         if isinstance(self._role, Leader):
-            self._become(self._role.tick())
+            self.tick()
 
     def light_messages(self) -> Sequence[Message]:
         """What may leave while the disk writes."""
@@ -276,7 +308,7 @@ class Raft:
         """
         state = self._state
         match message:
-            case Append() | Heartbeat() | InstallSnapshot():
+            case Append() | Heartbeat() | InstallSnapshot() | Quiesce():
                 state.replies.append(
                     AppendReply(state.id, message.sender, state.term, accepted=False, index=0)
                 )

@@ -39,6 +39,8 @@ WAITING_MAX = 10_000
 """Messages that may wait for the thread. More are dropped, as the network might have."""
 _DISK_PATIENCE_S = 2.0
 """How long the disk may take for one write before this server counts as gone: others may have better ones."""
+_QUIESCENT_TICK_S = 2.0
+"""The application's deadlines pass even while the core ignores ticks."""
 _CHANGE_AGAIN_S = 0.1
 _DISK_FULL = "53100"
 
@@ -96,6 +98,7 @@ class Status:
     is_full: bool = False
     durable_index: int = 0
     """Up to where the log is on this server's disk; others may have committed more."""
+    is_quiescent: bool = False
 
     @property
     def leads(self) -> bool:
@@ -166,6 +169,7 @@ class Driver:
         """Held while something is asked for or the thread ends, so that no question comes after the last answer."""
         self._votes_from_s = 0.0
         self._hesitates = False
+        self._advice = (False, 0)
         self._unsaved: Ready | None = None
         """What the disk had no room for."""
         self._writes_since_s: float | None = None
@@ -197,6 +201,14 @@ class Driver:
         if hesitates != self._hesitates:
             self._hesitates = hesitates
             self.call(lambda raft: raft.hesitate(hesitates))
+
+    def advise(self, *, may_quiesce: bool, slack_s: float) -> None:
+        """What a failure detector knows: as `Raft.allow_quiescence` and `Raft.tolerate`."""
+        slack_ticks = round(slack_s / self._tick_s)
+        if (may_quiesce, slack_ticks) != self._advice:
+            self._advice = may_quiesce, slack_ticks
+            self.call(lambda raft: raft.tolerate(slack_ticks))
+            self.call(lambda raft: raft.allow_quiescence(may_quiesce))
 
     def lose_contact(self, server: int) -> None:
         """As `Raft.lose_contact`."""
@@ -346,7 +358,8 @@ class Driver:
         try:
             tick_at_s = time.monotonic() + self._tick_s
             while not self._closing:
-                self._take_calls(tick_at_s - time.monotonic())
+                rest_s = _QUIESCENT_TICK_S if self._status.is_quiescent else 0.0
+                self._take_calls(tick_at_s + rest_s - time.monotonic())
                 if (now_s := time.monotonic()) >= tick_at_s:
                     # Ticks that were missed are not made up for: what others said meanwhile has to be heard first.
                     tick_at_s = now_s + self._tick_s
@@ -485,6 +498,7 @@ class Driver:
                 self._failure,
                 self._unsaved is not None,
                 raft.log.stable,
+                raft.is_quiescent,
             )
 
 

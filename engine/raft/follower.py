@@ -18,6 +18,7 @@ from .messages import (
     HeartbeatReply,
     InstallSnapshot,
     Message,
+    Quiesce,
     ReadReply,
     Snapshot,
     SnapshotReply,
@@ -51,7 +52,7 @@ class Follower:
 
     def tick(self) -> Next | None:
         self._ticks_silent += 1
-        if self._ticks_silent < (self._turn or self._timeout):
+        if self._ticks_silent < (self._turn or self._timeout + self._state.slack_ticks):
             return None
         self.wait_again()
         self._state.leader = None
@@ -73,6 +74,12 @@ class Follower:
             ticks = state.settings.election_ticks
             self._turn = min(ticks + 1 + _TURN_TICKS * before, 2 * ticks)
 
+    def wake(self) -> None:
+        """Wake the leader, whose heartbeats are expected again."""
+        state = self._state
+        if state.leader is not None:
+            state.messages.append(HeartbeatReply(state.id, state.leader, state.term, round=0))
+
     def hears_leader(self) -> bool:
         return self._state.leader is not None and self._ticks_silent < self._state.settings.election_ticks
 
@@ -83,6 +90,8 @@ class Follower:
                 self._check_has(message.commit)
                 self._state.log.commit_to(message.commit)
                 self._state.messages.append(self._reply_to_heartbeat(message))
+            case Quiesce():
+                self._quiesce(message)
             case Append():
                 self._hear(message)
                 self._state.replies.append(self._append(message))
@@ -103,6 +112,15 @@ class Follower:
         invariant(state.leader in (None, message.sender), "there is one leader in a term")
         state.leader = message.sender
         self._ticks_silent, self._turn = 0, None
+
+    def _quiesce(self, message: Quiesce) -> None:
+        self._hear(message)
+        self._check_has(message.commit)
+        self._state.log.commit_to(message.commit)
+        if self._state.may_quiesce:
+            self._state.is_quiescent = True
+        else:
+            self.wake()
 
     def _check_has(self, index: int) -> None:
         """Raise LogDamagedError if this log lacks an entry that the leader has from it that it was durable here."""

@@ -20,6 +20,7 @@ from .messages import (
     InstallSnapshot,
     Message,
     Proposal,
+    Quiesce,
     ReadReply,
     ReadRequest,
     SnapshotReply,
@@ -29,6 +30,9 @@ from .progress import Phase, Progress
 from .reads import Read, Reads
 from .state import Next, ReadState, Reason, Refused, Settings, State
 
+_IDLE_TIMEOUTS = 2
+"""A leader quiesces after so many election timeouts without work."""
+
 
 class Leader:
     """A server that leads in the present term. followers: what it knows of each other member."""
@@ -37,6 +41,7 @@ class Leader:
         self._state = state
         self._heartbeat_ticks_left = state.settings.heartbeat_ticks
         self._check_ticks_left = state.settings.election_ticks
+        self._idle_ticks = 0
         self._reads = Reads()
         self._successor: int | None = None
         self._uncommitted_bytes = 0
@@ -69,9 +74,15 @@ class Leader:
 
     def wait_again(self) -> None:
         """Begin to wait anew for signs of life of most servers."""
-        self._check_ticks_left = self._settings.election_ticks
+        self._check_ticks_left = self._settings.election_ticks + self._state.slack_ticks
+
+    def wake(self) -> None:
+        self._idle_ticks = 0
+        self.wait_again()
+        self._send_heartbeats()
 
     def tick(self) -> Next | None:
+        self._idle_ticks = self._idle_ticks + 1 if self._is_idle() else 0
         self._check_ticks_left -= 1
         if self._check_ticks_left <= 0:
             self.wait_again()
@@ -79,9 +90,31 @@ class Leader:
             if not self._hears_quorum():
                 return Next.FOLLOWER
         self._heartbeat_ticks_left -= 1
-        if self._heartbeat_ticks_left <= 0:
+        if self._heartbeat_ticks_left > 0:
+            return None
+        if self._idle_ticks >= _IDLE_TIMEOUTS * self._settings.election_ticks:
+            self._quiesce()
+        else:
             self._send_heartbeats()
         return None
+
+    def _is_idle(self) -> bool:
+        """Whether heartbeats have nothing to repair. A learner that restarts would never ask for a leader."""
+        state, last = self._state, self._state.log.last_index
+        return (
+            state.may_quiesce
+            and state.told == last
+            and self._successor is None
+            and not (self._reads.any_new or self._reads.any_waiting or state.log.memberships.latest.learners)
+            and all(progress.match == last for progress in self._followers.values())
+        )
+
+    def _quiesce(self) -> None:
+        state = self._state
+        state.is_quiescent = True
+        state.messages += [
+            Quiesce(state.id, follower, state.term, state.told) for follower in self._followers
+        ]
 
     def _hears_quorum(self) -> bool:
         """CheckQuorum (section 6.2): whether a quorum has been heard from since this was last asked."""
@@ -102,6 +135,7 @@ class Leader:
         ):
             raise Refused(Reason.OVERLOADED)
         self._uncommitted_bytes += len(data)
+        self._idle_ticks = 0
         self._state.append(kind, data)
 
     def change(self, change: Change) -> None:
@@ -138,6 +172,7 @@ class Leader:
     def read(self, requester: int, context: int) -> None:
         """Find an index at which a read that came now may be served (section 6.4)."""
         self._reads.add(Read(requester, context))
+        self._idle_ticks = 0
 
     def _has_caught_up(self, learner: int) -> bool:
         """Whether a learner would not hold commits up for long (section 4.2.1)."""

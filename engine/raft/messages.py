@@ -129,6 +129,13 @@ class HeartbeatReply(Message):
 
 
 @dataclass(frozen=True, slots=True)
+class Quiesce(Message):
+    """The leader's last heartbeat until there is work. commit: the end of its log, which all members have."""
+
+    commit: int
+
+
+@dataclass(frozen=True, slots=True)
 class InstallSnapshot(Message):
     """A piece of a snapshot (5.1). last_index, last_term: what it replaces. offset, total_bytes: of its data."""
 

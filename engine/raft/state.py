@@ -96,6 +96,10 @@ class Role(Protocol):
         """A message of this server's own term, or one to which terms do not apply."""
         ...
 
+    def wake(self) -> None:
+        """Quiescence has ended."""
+        ...
+
     def hears_leader(self) -> bool:
         """Whether there has been a sign of a leader within the shortest election timeout (section 4.2.3)."""
         ...
@@ -124,6 +128,12 @@ class State:
     """Up to where this server's state machine shows the log to others, if that comes later than its being applied."""
     hesitates: bool = False
     """Whether others should rather lead: they get the time to be elected first."""
+    slack_ticks: int = 0
+    """How much longer than the election timeout a connected server may be silent."""
+    may_quiesce: bool = False
+    """Whether a failure detector vouches for all members, and will say when it no longer does."""
+    is_quiescent: bool = False
+    """Whether ticks are ignored: the leader sends no heartbeats, and followers expect none."""
 
     @property
     def told(self) -> int:

@@ -209,6 +209,10 @@ class Cluster:
         if rates.duplication and rng.random() < rates.duplication:
             self.events.after(self._delay_s(), deliver)
 
+    def reaches(self, sender: int, to: int) -> bool:
+        """Whether a failure detector on one host would hear of another now."""
+        return self.hosts[sender].up and not self.hosts[sender].paused and (sender, to) not in self._cut
+
     def crash_point(self, host: Host, *, delicate: bool = False) -> bool:
         """Perhaps crash the host now, between two of its effects. Returns whether it did.
 

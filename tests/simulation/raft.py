@@ -38,7 +38,9 @@ SETTLING_S = 20.0
 SLOW_EVERY = 4
 """One in so many clusters has links on which entries take their time by their length."""
 
-_CLIENT_S = 0.06
+QUIESCING = 3
+"""In clusters whose seed leaves this remainder by 5, clients pause for long enough that servers quiesce."""
+_CLIENT_S, _PAUSE_S = 0.06, 2.0
 
 MIXES = ((50, 40, 3, 2), (40, 20, 30, 10), (20, 75, 5, 5), (10, 5, 75, 10))
 """How often clients propose, read, change the membership, and move the leadership."""
@@ -77,6 +79,7 @@ class Simulation:
     ) -> None:
         self.seed = seed
         self.bug = bug
+        self.quiesces = seed % 5 == QUIESCING
         self.cluster = Cluster(seed, HOSTS, rates, trace)
         self.cluster.favourite = self._leading
         self._contexts = 0
@@ -129,6 +132,8 @@ class Simulation:
                 self._recover()
                 if self._links is not None:
                     flood(self)
+                if self.quiesces:
+                    self._lose_quiescent_leader()
             except (InternalError, LogDamagedError) as error:
                 raise Violation(error.message) from error
         self.counts["committed"] += len(self.oracle.committed)
@@ -160,7 +165,8 @@ class Simulation:
         events = self.cluster.events
         if events.now_s > FAULTS_S:
             return
-        events.after(events.rng.expovariate(1 / _CLIENT_S), self._client)
+        pause_s = _PAUSE_S if self.quiesces and events.chance(0.15) else 0.0
+        events.after(pause_s + events.rng.expovariate(1 / _CLIENT_S), self._client)
         (ask,) = events.rng.choices((self._propose, self._read, self._change, self._transfer), self._mix)
         self._ask(ask())
 
@@ -202,6 +208,18 @@ class Simulation:
         """See that a leader is found and all catch up, and then that whatever any member proposes is committed."""
         self._wait_for("there is a leader, and all members have applied all it has", self._is_settled)
         self._wait_for("what each member proposes is committed", self._is_each_heard)
+
+    def _lose_quiescent_leader(self) -> None:
+        """See that an idle cluster falls silent, and still replaces a leader that crashes."""
+        voters = self.leader().raft.log.memberships.latest.voters
+        if len(voters) < 3 or self.leader().raft.log.memberships.latest.learners:
+            return
+        members = [self.servers[number - 1] for number in voters]
+        self._wait_for("all members are quiescent", lambda: all(one.raft.is_quiescent for one in members))
+        lost = self.leader()
+        lost.host.crash()
+        self._wait_for("another server leads", lambda: self.leader().raft.term > lost.raft.term)
+        self.counts["quiescent leaders lost"] += 1
 
     def _is_each_heard(self) -> bool:
         """Whether commands from all members are committed; those that are not are proposed again.

@@ -63,6 +63,10 @@ class Bug(Enum):
     """The commit index that is kept covers entries that are written behind it, and take the place of others."""
     NO_FLOW_CONTROL = auto()
     """Entries are long, a leader sends many of them to who has not got the last ones, and short messages pass them."""
+    QUIESCES_EARLY = auto()
+    """A leader quiesces although a follower lacks entries."""
+    DETECTOR_IGNORED = auto()
+    """A quiescent server stays so when the failure detector no longer vouches for the others."""
 
 
 @contextmanager
@@ -154,5 +158,11 @@ _PATCHES: dict[Bug, tuple[type, str, Callable[..., Any] | property]] = {
     Bug.CHANGE_BEFORE_COMMIT: (Leader, "change", _change_too_early),
     Bug.CHANGES_TOGETHER: (Leader, "change", _change_meanwhile),
     Bug.COMMIT_AHEAD_OF_DISK: (Raft, "ready", _ready_with_latest_commit),
+    Bug.QUIESCES_EARLY: (Leader, "_is_idle", _always),
+    Bug.DETECTOR_IGNORED: (
+        Raft,
+        "allow_quiescence",
+        lambda self, _: setattr(self._state, "may_quiesce", True),
+    ),
     Bug.CHANGE_IGNORED: (Log, "merge", _merge_without_memberships),
 }

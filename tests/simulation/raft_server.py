@@ -84,11 +84,19 @@ class Server:
 
     def _tick(self) -> None:
         self.host.later(TICK_S, self._tick)
+        if self.world.quiesces and self.cluster.events.chance(0.3):
+            self.do(self._detect_failures)
         if self._busy:
             self.raft.tick_light()
             self._send(self.raft.light_messages())
         else:
             self.do(self.raft.tick)
+
+    def _detect_failures(self) -> None:
+        """A detector that looks now and then, and so misses short faults."""
+        members = self.raft.log.memberships.latest.members
+        self.cluster.counts["quiescent"] += self.raft.is_quiescent
+        self.raft.allow_quiescence(all(self.cluster.reaches(one, self.raft.id) for one in members))
 
     def _go_on(self) -> None:
         """Make the calls that wait, and do what is ready, until there is nothing or the disk is to be waited for."""

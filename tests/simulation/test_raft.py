@@ -29,6 +29,8 @@ FOUND_WITHIN = {
     Bug.VOTE_NOT_PERSISTED: 300,
     Bug.COMMIT_AHEAD_OF_DISK: 500,
     Bug.NO_FLOW_CONTROL: 20,
+    Bug.QUIESCES_EARLY: 100,
+    Bug.DETECTOR_IGNORED: 100,
 }
 """So many seeds, from 1, are enough to find a fault."""
 
@@ -55,7 +57,16 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
         simulation.run()
         counts += simulation.counts
     # A simulation in which nothing goes wrong, or nothing is ever committed, would show nothing.
-    wanted = ("committed", "reads", "leaders", "crashes", "pauses", "partitions", "asked while busy")
+    wanted = (
+        "committed",
+        "reads",
+        "leaders",
+        "crashes",
+        "pauses",
+        "partitions",
+        "asked while busy",
+        "quiescent",
+    )
     assert min(counts[what] for what in wanted) > len(SEEDS)
 
 
