@@ -27,6 +27,13 @@ def keep_little_memory() -> None:
         mallopt(_MMAP_THRESHOLD, _KEPT_BYTES)
 
 
+def give_back_memory() -> None:
+    """Return what is free anywhere in the arenas to the system, not only at their ends."""
+    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+    if trim is not None:
+        trim(0)
+
+
 def spare_modules() -> None:
     """Have Python look no more for garbage among what modules are made of, also those that are loaded later.
 

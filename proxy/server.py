@@ -132,6 +132,8 @@ class Server:
         self.may_run.set()
         self.stop_asked: asyncio.Future[bool] = self.loop.create_future()
         """Done when the server is to stop: whether it shall wait for its clients to leave by themselves."""
+        self.was_signaled = False
+        """Whether SIGTERM or Ctrl-C has come."""
         self.at_end: list[Callable[[], Awaitable[None]]] = []
         """What protocols have to do when all connections have ended."""
         self._listeners: list[tuple[asyncio.Server, str, bool]] = []

@@ -209,6 +209,7 @@ def reload(server: Server, options: ClientOptions) -> None:
 
 def _stop(server: Server) -> None:
     """A signal came: the first asks to stop, the next one does not wait."""
+    server.was_signaled = True
     if server.stop_asked.done():
         server.hurry()
     else:

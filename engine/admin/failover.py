@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ..coordination.groups import GroupRecords
 from ..coordination.moves import begun_move
-from ..errors import OperationalError, ProgrammingError
+from ..errors import Error, OperationalError, ProgrammingError
 from ..sql.durations import milliseconds, shown
 from ..storage import interruption
 from .clustered import cluster_of
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 
 TIMEOUT_S = 60.0
 """How long a change of nodes may take unless the caller says otherwise."""
+RESTART_TIMEOUT_S = 600.0
+"""For each node, which may have to checkpoint and replay much."""
 _LOOK_S, _GIVEN_S = 0.1, 5.0
 
 
@@ -58,17 +61,30 @@ class Failover:
         """Take a node's offices from it, for instance before it is stopped; its clients may stay until they leave.
 
         It stays the primary of a group in which no other node could be.
-        Raises ProgrammingError (42704) for no such node, OperationalError (57P03) if a group is not led by another one
-        in time.
+        Raises ProgrammingError (42704) for no such node, OperationalError if no other node takes over in time (55000,
+        57P03). The node is then as it was before.
         """
+        was_active = any(one.name == node and one.state == "active" for one in self.nodes())
+        try:
+            self._drain(node, timeout_s)
+        except Error:
+            if was_active:
+                with (
+                    suppress(Error),
+                    interruption.undisturbed(),
+                ):  # Without a store, it was not drained either.
+                    self.resume(node)
+            raise
+
+    def _drain(self, node: str, timeout_s: float) -> None:
         ends_s = time.monotonic() + timeout_s
         cluster_of(self._gateway).drain(node, timeout_s)
         while led := self._to_hand_over(node):
             if time.monotonic() > ends_s:
                 raise OperationalError(
-                    f'''node "{node}" is drained but is still the primary of group {", ".join(led)}''',
+                    f'''cannot drain node "{node}": it is still the primary of group {", ".join(led)}''',
                     sqlstate="57P03",
-                    hint="It hands over once another node has caught up. See SHOW GROUPS.",
+                    hint="Retry when another node of the group has caught up. See SHOW GROUPS.",
                     retryable=True,
                 )
             interruption.check()
@@ -79,6 +95,15 @@ class Failover:
         others = {one.name for one in self.nodes() if one.state == "active"} - {node}
         states = () if self._gateway.groups is None else self._gateway.groups.states()
         return [one.name for one in states if one.primary == node and others.intersection(one.present)]
+
+    def restart(self, node: str | None = None, *, timeout_s: float = RESTART_TIMEOUT_S) -> list[str]:
+        """Restart a node, or for None all nodes one by one, with the version that is installed. Gives their order.
+
+        This node is last, and restarts after the call. Raises OperationalError (55000) while a replica is down.
+        """
+        from .restarts import restart_nodes  # Late: few programs need it.
+
+        return restart_nodes(self._gateway, None if node is None else [node], timeout_s)
 
     def resume(self, node: str) -> None:
         """Have a drained node take part again, or one that waits for it after a failure. Raises as `drain`."""

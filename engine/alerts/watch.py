@@ -132,14 +132,14 @@ class AlertWatch:
     def _look_round(self, conditions: Conditions) -> None:
         """Look at the rules whose turn it is."""
         rules = self.rules()
-        if self.is_on_duty():
+        if is_on_duty := self.is_on_duty():
             for over in self.board.keep(rules.keys(), time.time()):
                 self._tell(over)
         self._due = {key: due for key, due in self._due.items() if key in rules}
         self._late &= rules.keys()
         moot = self._moot()
         for key, rule in rules.items():
-            if not self._is_for_me(key):
+            if not (is_on_duty or key in OF_EACH_NODE):
                 continue
             known, due_s = self._due.get(key, (None, 0.0))
             began_s = time.monotonic()

@@ -16,7 +16,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from contextvars import copy_context
 from functools import partial
 from pathlib import Path
@@ -28,7 +28,6 @@ from ..errors import Error, LogDamagedError, OperationalError
 from ..gateway.gateway import Gateway
 from ..storage import interruption
 from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
-from ..transactions.lull import Lull
 from ..transactions.store import ShardStore
 from ..version import __version__
 from .shipping import Shipper
@@ -142,21 +141,17 @@ class Backup:
     @contextmanager
     def _checkpointed(self, store: ShardStore, name: str) -> Iterator[int]:
         """While a shard's file has all its commits up to a position. On a busy shard that takes a lull."""
-        transactions, lull = self._gateway.transactions, Lull(0)
         next_lull_s = time.monotonic() + _BEFORE_LULL_S
-        try:
+        with ExitStack() as lull:
             for _ in self._tries():
                 if time.monotonic() > next_lull_s:
-                    transactions.lull = lull = Lull(LULL_S)
+                    lull.enter_context(self._gateway.transactions.lulls.holding(LULL_S))
                     next_lull_s = time.monotonic() + _BETWEEN_LULLS_S
                 with store.backing_up(partial(self._source.position_of, store)) as position:
                     if position is not None:
-                        lull.end()
+                        lull.close()
                         yield position
                         return
-        finally:
-            lull.end()
-            transactions.lull = None
         raise _busy(
             f'"{name}" cannot be written while a transaction that modified it, or an old reader, is open'
         )

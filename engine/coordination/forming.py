@@ -8,10 +8,10 @@ Leaves to others: when groups are formed, and noting them (`groups.py`).
 
 from __future__ import annotations
 
+import itertools
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from math import gcd
 
 
 def new_groups(
@@ -65,9 +65,13 @@ def _neighbours(node: str, nodes: Sequence[str], zones: Mapping[str, str]) -> in
 
 
 def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
-    """The nodes of the fewest groups by which all keep the same share."""
-    ring = [*nodes, *nodes]
-    return [tuple(ring[at : at + replicas]) for at in range(0, len(nodes), gcd(len(nodes), replicas))]
+    """Groups that put each node in one if the numbers allow it, and else in two at most.
+
+    Equal shares would take a group for each node, and as many processes on every node as there are replicas.
+    """
+    count = len(nodes) // replicas if len(nodes) % replicas == 0 else 2 * len(nodes) // replicas
+    ring = itertools.cycle(nodes)
+    return [tuple(itertools.islice(ring, replicas)) for _ in range(count)]
 
 
 def _group_of(

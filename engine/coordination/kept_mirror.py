@@ -16,7 +16,7 @@ from ..errors import Error, InterfaceError
 from ..threads import start_thread
 from .mirror import Mirror
 
-_POLL_S = 0.5
+_POLL_S = 5.0
 _PAUSE_S = 0.5
 
 _Value = TypeVar("_Value")
@@ -52,7 +52,7 @@ class KeptMirror(Generic[_Value]):
             try:
                 if self._mirror is None:
                     self._mirror = self._begin()
-                while self._mirror.poll(0 if is_owed else _POLL_S):
+                while not self._closing.is_set() and self._mirror.poll(0 if is_owed else _POLL_S):
                     is_owed = True  # What comes together is told together.
                 if is_owed:
                     self._take(self._mirror.value)

@@ -150,7 +150,7 @@ class RaftStore(CommandStore):
         """Tell the leases how much time passes while this node leads."""
         attempt = number = 0
         from_s: float | None = None
-        while not self._closing.wait(TICK_S):
+        while not self._closing.wait(TICK_MAX_S if self._node.status().is_quiescent else TICK_S):
             status = self._node.status()
             if status.leader is not None:
                 self._leader_known_s = time.monotonic()

@@ -103,7 +103,13 @@ def settle(group: str, name: str) -> Steps[None]:
 
 
 def _not_committed(error: Error) -> SerializationError:
-    return SerializationError(f"nothing was committed: {error.message}", hint="Retry the transaction.")
+    # An error whose outcome was unknown says so, which is no longer true.
+    why = (
+        error.message
+        if error.outcome_known
+        else "the primary of a replication group was lost during the commit"
+    )
+    return SerializationError(f"nothing was committed: {why}", hint="Retry the transaction.")
 
 
 def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:

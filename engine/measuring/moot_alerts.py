@@ -2,7 +2,7 @@
 
 A query over system tables takes some milliseconds, and a dozen rules are due every second or two: a twentieth of a
 processor, for a cluster in good health.
-Promises: no rule is named whose condition is true. It asks no other node, and no shard.
+Promises: no rule is named whose condition is true. It asks no shard, and no other node but the primaries of groups.
 Leaves to others: the conditions (`alerts/builtin.py`), looking at all rules now and then (`alerts/watch.py`).
 """
 
@@ -33,9 +33,16 @@ def moot_alerts(gateway: Gateway) -> set[str]:
         moot.update(_OF_ARCHIVE)
     if not gateway.catalog.standby:
         moot.update(_OF_STANDBY)
-    if gateway.groups is None or not gateway.groups.names():
+    groups = gateway.groups
+    if groups is None or not groups.names() or (gateway.makes_changes and groups.are_untroubled()):
         moot.update(_OF_GROUPS, _of_transactions(gateway))  # Else those in groups count, too.
     return moot
+
+
+def is_untroubled(gateway: Gateway) -> bool:
+    """Whether a group gives the alerts of the metadata group nothing to find."""
+    watched = {"node_down", "replication_lag", "lock_wait", "transaction_in_doubt", *_OF_AILMENTS}
+    return watched <= moot_alerts(gateway)
 
 
 def _of_machine(gateway: Gateway) -> tuple[str, ...]:

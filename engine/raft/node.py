@@ -78,6 +78,7 @@ class Node:
         self.close = self._driver.close
         self.status = self._driver.status
         self.receive = self._driver.receive
+        self.advise = self._driver.advise
         self.transfer_leadership = self._driver.transfer_leadership
 
     def propose(self, command: bytes, timeout_s: float) -> Future[bytes]:

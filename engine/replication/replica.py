@@ -46,7 +46,7 @@ AWAITED_BYTES = _AWAITED_PART * COMPACT_BYTES
 """How much the log may have for a node that is about to join, or for the archive: neither must fill the memory."""
 BEHIND_ENTRIES = 200
 """So many small commits are replayed in a fraction of a second."""
-_WAIT_S, _REST_S = 0.05, 0.25
+_WAIT_S, _REST_S = 0.05, 1.0
 """Between two looks at its role, while the replica has yet to take it and when it has. The journal tells of changes."""
 _COMPACT_S = 1.0
 

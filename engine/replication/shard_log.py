@@ -63,6 +63,8 @@ class ShardPart:
         self.last_sequence = 0
         self.size_bytes = 0
         self.covered = 0
+        self._checkpointing = (0, 0)
+        """`covered` and `size_bytes` when the latest checkpoint began."""
         self._journal = journal
         self._number = number
         self._directory = directory
@@ -92,8 +94,9 @@ class ShardPart:
         """As `CommitLog.prepare_checkpoint`."""
         self._journal.wait_for_early(self.last_sequence)
         check_checkpoint_space(self._directory, self.size_bytes + _REWRITTEN_BYTES)
+        self._checkpointing = self._journal.needed_from() - 1, self.size_bytes
 
     def checkpointed(self, applied: int) -> None:  # noqa: ARG002  (the journal knows it for all shards)
-        """A checkpoint was written: the shard's file has all that was applied. The caller keeps others from it."""
-        self.covered = self._journal.needed_from() - 1
-        self.size_bytes = 0
+        """A checkpoint was written: the shard's file has all that was applied when it was prepared."""
+        self.covered, size_bytes = self._checkpointing
+        self.size_bytes -= size_bytes

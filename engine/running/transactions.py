@@ -83,9 +83,9 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
 
 
 def try_begin(context: Context, statement: Statement) -> Result | None:
-    """Run a valid BEGIN, unless it would fail or wait for a backup."""
+    """Run a valid BEGIN, unless it would fail or wait for a lull."""
     transactions, command = context.connections.transactions, parse_transaction(statement.text)
-    can_begin = transactions.current is None and transactions.shared.lull is None
+    can_begin = transactions.current is None and not transactions.shared.lulls
     return _begin(context, command.modes, waits=False) if can_begin and isinstance(command, Begin) else None
 
 
@@ -140,7 +140,7 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
     ):
         context.notices.append(_NOT_UNDONE)
     if chain:
-        transactions.begin(transaction.isolation, read_only=transaction.read_only)
+        transactions.begin(transaction.isolation, read_only=transaction.read_only, waits=False)
     return Result((), tag)
 
 
@@ -317,7 +317,9 @@ def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool
     names = (
         transactions.shared.prepared.names
     )  # Before it looks: one that ends now is in both rather than in none.
-    begun = transactions.begin(Isolation.REPEATABLE_READ, read_only=transactions.default_read_only)
+    begun = transactions.begin(
+        Isolation.REPEATABLE_READ, read_only=transactions.default_read_only, waits=False
+    )
     begun.left_out = frozenset()  # This is its moment, whatever groups there are.
     if is_for_fragments:
         transactions.snapshots.hold_for_gateway(begun)

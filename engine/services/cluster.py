@@ -317,6 +317,13 @@ class Cluster(Protocol):
         """On the primary: its own, whatever replicas do. Raises errors.Error, also when its statement must stop."""
         ...
 
+    def restart(self, node: str, timeout_s: float) -> None:
+        """Have a node stop gracefully and run the installed program again. Raises errors.Error.
+
+        Returns when it reports again; for this node, at once.
+        """
+        ...
+
     def repair(self, node: str, timeout_s: float) -> None:
         """Have a node throw its replica away and take a copy of the primary's; return when it follows again.
 

@@ -90,6 +90,10 @@ class Groups(Protocol):
         """How they are, in the same order, as their nodes tell. It takes a moment if some do not."""
         ...
 
+    def are_untroubled(self) -> bool:
+        """Whether each had a primary, all its replicas in good health, and no lock waits, a few seconds ago."""
+        ...
+
     def release(self, group: str, nodes: Collection[str]) -> None:
         """Have nodes leave a group, which has others. Raises errors.Error if most of the group is not there."""
         ...

@@ -87,7 +87,7 @@ class Classified:
 ADMIN_WORDS = frozenset(
     {
         *("HELP", "KILL", "CANCEL", "TERMINATE", "PAUSE", "RESUME", "RELOAD", "SHUTDOWN"),
-        *("FAILOVER", "DRAIN", "REMOVE", "CHECK", "REPAIR", "SILENCE", "TEST"),
+        *("FAILOVER", "DRAIN", "RESTART", "REMOVE", "CHECK", "REPAIR", "SILENCE", "TEST"),
         *("BACKUP", "VERIFY", "RESTORE", "PROMOTE"),
     }
 )

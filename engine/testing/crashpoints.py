@@ -2,7 +2,8 @@
 
 `reach("decision-synced")` stands in the engine's code where a crash is most telling. If the environment variable
 DUCKRAFT_CRASH_POINT says `decision-synced`, the process kills itself there by SIGKILL, so nothing is flushed and no
-`finally` runs; with `decision-synced:3` it does so the third time it gets there, counted over all threads.
+`finally` runs; with `decision-synced:3` it does so the third time it gets there, counted over all threads. With
+`@DIRECTORY`, any point is armed by creating a file of its name there, and kills the one process that deletes the file.
 
 Promises: every name that `reach()` is called with is in NAMES, so that tests can try each one. An unarmed `reach()` is
 one comparison (50 ns). Names that do not exist, or counts that are no numbers, end the process when it starts, since a
@@ -16,6 +17,8 @@ import itertools
 import os
 import signal
 from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
 
 VARIABLE = "DUCKRAFT_CRASH_POINT"
 
@@ -28,6 +31,11 @@ NAMES: Mapping[str, str] = {
     "definitions-committing": "a transaction that has changed definitions is about to commit",
     "definitions-committed": "it has committed; the catalog still has the way back",
     "definitions-dropped": "it is being undone: the tables that it has changed are gone, and not back yet",
+    "ddl-noted": "the catalog has DDL as pending; no shard has committed it",
+    "ddl-applied": "the shards have committed it; the catalog still has it as pending",
+    "ddl-recorded": "the catalog has DDL on a distributed table as pending; no group has it",
+    "ddl-forwarded": "a group has applied it; others may not have",
+    "ddl-concluding": "all groups have applied it; the catalog has the old definition",
     "checkpoint-begun": "a shard is about to write a checkpoint",
     "checkpoint-written": "a shard's file has everything applied so far; its log is as long as before",
     "log-truncated": "segments that the checkpoint made superfluous are gone",
@@ -43,8 +51,8 @@ NAMES: Mapping[str, str] = {
 
 def reach(name: str) -> None:
     """Die here if the crash point `name` is armed and this is the time that was asked for."""
-    if _armed is not None and name == _armed:
-        _die_if_due()
+    if _armed is not None:
+        _die_if_due(name, _armed)
 
 
 def parse(value: str) -> tuple[str, int]:
@@ -57,13 +65,19 @@ def parse(value: str) -> tuple[str, int]:
     return name, int(count or 1)
 
 
-def _die_if_due() -> None:
-    if next(_reached) == _due:
+def _die_if_due(name: str, armed: str) -> None:
+    if armed.startswith("@"):
+        with suppress(FileNotFoundError):
+            Path(armed[1:], name).unlink()
+            os.kill(os.getpid(), signal.SIGKILL)
+    elif name == armed and next(_reached) == _due:
         os.kill(os.getpid(), signal.SIGKILL)
 
 
 _armed: str | None = None
 _due = 0
 _reached = itertools.count(1)  # Its next() is atomic, so two threads never count the same.
-if VARIABLE in os.environ:
+if os.environ.get(VARIABLE, "").startswith("@"):
+    _armed = os.environ[VARIABLE]
+elif VARIABLE in os.environ:
     _armed, _due = parse(os.environ[VARIABLE])

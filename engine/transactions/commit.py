@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import itertools
 import threading
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
@@ -34,6 +34,7 @@ class ShardMutex:
 
     def __init__(self, admission: threading.Condition) -> None:
         self.is_held = False
+        self.admits_write_sets = False
         self.last_commit = threading.Lock()
         """Locked until the shard's most recently logged commit has ended."""
         self._admission = admission
@@ -48,6 +49,24 @@ class ShardMutex:
         except BaseException:
             self.__exit__()
             raise
+
+    @contextmanager
+    def admitting_write_sets(self) -> Iterator[None]:
+        """For its holder: commits that only add to the shard's memtable go on inside the block, and end with it."""
+        with self._admission:
+            self.admits_write_sets = True
+            self._admission.notify_all()
+        try:
+            yield
+        finally:
+            with self._admission:
+                self.admits_write_sets = False
+            with self.last_commit:
+                pass
+
+    def excludes(self, writer: ShardWriter) -> bool:
+        """Whether a commit has to wait before it is logged."""
+        return self.is_held and not (self.admits_write_sets and writer.rows)
 
     def __exit__(self, *_: object) -> None:
         with self._admission:
@@ -101,7 +120,7 @@ class CommitPipeline:
             raise interrupt
 
     def _admit(self, writers: Sequence[ShardWriter]) -> None:
-        while any(writer.store.mutex.is_held for writer in writers):
+        while any(writer.store.mutex.excludes(writer) for writer in writers):
             self._admission.wait()
         for writer in writers:
             writer.store.check()

@@ -26,10 +26,13 @@ class CommitLog(Protocol):
         """OPERATIONS of a transaction that has not ended."""
 
     def prepare_checkpoint(self) -> None:
-        """Raise OperationalError unless all that the shard has applied is durable, and the disk has space for it."""
+        """Raise OperationalError unless all that the shard has applied is durable, and the disk has space for it.
+
+        The checkpoint will contain the shard's commits so far, and none that follow.
+        """
 
     def checkpointed(self, applied: int) -> None:
-        """The shard's file has all its commits, of which this is the last. The caller holds the shard's mutex."""
+        """The shard's file has all that was prepared, up to this commit. The caller holds the shard's mutex."""
 
 
 class Wal(Protocol):

@@ -26,10 +26,16 @@ class CommitGate:
 
     show, show_now: have DuckDB show all that is committed on some shards, or for None on all. A snapshot calls the
     first before it keeps anybody waiting, and inside the second, which waits for no commit, for what came meanwhile:
-    nothing can come then.
+    nothing can come then. is_held_up: whether the second would wait for a checkpoint; then the snapshot begins anew.
     """
 
-    def __init__(self, show: Show = lambda _: None, show_now: Show = lambda _: None) -> None:
+    def __init__(
+        self,
+        show: Show = lambda _: None,
+        show_now: Show = lambda _: None,
+        is_held_up: Callable[[Collection[int] | None], bool] = lambda _: False,
+    ) -> None:
+        self._is_held_up = is_held_up
         self._show = show
         self._show_now = show_now
         self._changed = threading.Condition(threading.Lock())
@@ -63,8 +69,12 @@ class CommitGate:
 
         Raises errors.Error if one of them cannot show what is committed.
         """
-        self._show(numbers)
-        number = self._enter(_Room.SNAPSHOTS)
+        while True:
+            self._show(numbers)
+            number = self._enter(_Room.SNAPSHOTS)
+            if not self._is_held_up(numbers):
+                break
+            self._leave()
         try:
             self._show_now(numbers)
             yield number

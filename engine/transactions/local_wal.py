@@ -48,6 +48,8 @@ class LocalWal:
         """By open transaction that has records, a sequence at or before the first of them."""
         self._dirty: dict[int, int] = {}
         """By shard with commits since its checkpoint, a sequence at or before their first record."""
+        self._dirty_again: dict[int, int] = {}
+        """The same for the commits since its latest checkpoint began, which that does not contain."""
 
     def shard_log(self, number: int) -> LocalPart:
         """The log as a shard sees it."""
@@ -84,7 +86,13 @@ class LocalWal:
 
     def retain(self, number: int, first: int) -> None:
         """Keep the records from a sequence on until a shard's next checkpoint. Other callers: recovery only."""
-        self._dirty[number] = min(first, self._dirty.get(number, first))
+        for dirty in (self._dirty, self._dirty_again):
+            dirty[number] = min(first, dirty.get(number, first))
+
+    def begin_checkpoint(self, number: int) -> None:
+        """The shard's checkpoint will contain all its commits so far, and no later ones."""
+        with self._lock:
+            self._dirty_again.pop(number, None)
 
     def wait(self, sequence: int) -> None:
         """As `Wal.wait`."""
@@ -114,6 +122,8 @@ class LocalWal:
             self._checkpoints[number] = applied
             with self._lock:
                 self._dirty.pop(number, None)
+                if number in self._dirty_again:
+                    self._dirty[number] = self._dirty_again[number]
                 before = min([self.log.last_sequence + 1, *self._dirty.values(), *self._open.values()])
             if self.log.can_truncate(before):
                 save_checkpoints(self.path, self._checkpoints)
@@ -133,7 +143,7 @@ class LocalPart:
 
     def __init__(self, wal: LocalWal, number: int) -> None:
         self.last_sequence = wal.log.first_sequence - 1
-        self.size_bytes = 0
+        self.size_bytes = self._checkpointing_bytes = 0
         self._wal = wal
         self._number = number
 
@@ -156,10 +166,12 @@ class LocalPart:
     def prepare_checkpoint(self) -> None:
         """As `CommitLog.prepare_checkpoint`. Commits are durable before they are applied."""
         check_checkpoint_space(self._wal.path, self.size_bytes)
+        self._wal.begin_checkpoint(self._number)
+        self._checkpointing_bytes = self.size_bytes
 
     def checkpointed(self, applied: int) -> None:
         """As `CommitLog.checkpointed`."""
-        self.size_bytes = 0
+        self.size_bytes -= self._checkpointing_bytes
         self._wal.checkpointed(self._number, applied)
 
 

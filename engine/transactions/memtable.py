@@ -2,7 +2,8 @@
 
 DuckDB commits a thousand rows in the time of five single ones, so write sets are merged here and flushed together.
 Promises: a lookup gives the latest committed row. After `flush`, DuckDB has all that was committed before the call. A
-flush that fails loses nothing, and the next one tries again. Commits and lookups do not wait for a flush.
+flush that fails loses nothing, and the next one tries again. Commits and lookups do not wait for a flush. A flush
+waits for a checkpoint of the shard, during which DuckDB takes no writes.
 Leaves to others: that DuckDB will take the writes (`running/dml/point`), locks, and flushing before any other access.
 """
 
@@ -45,6 +46,8 @@ class Memtable:
         self._flushing = threading.Lock()
         """Its holder decides what reaches DuckDB next."""
         self._writing = threading.Lock()
+        self._unpinned = threading.Event()
+        self._unpinned.set()
 
     @property
     def is_full(self) -> bool:
@@ -56,6 +59,22 @@ class Memtable:
         """Whether DuckDB has all writes."""
         with self._lock:
             return not self._active.tables and self._frozen is None
+
+    @property
+    def is_held_up(self) -> bool:
+        """Whether a flush would wait for a checkpoint."""
+        return not self._unpinned.is_set() and not self.is_empty
+
+    @contextmanager
+    def pinned(self) -> Iterator[None]:
+        """During a checkpoint, which found it empty: what is added stays out of DuckDB."""
+        self._unpinned.clear()
+        self.cache.avoids_indexes = True
+        try:
+            yield
+        finally:
+            self.cache.avoids_indexes = False
+            self._unpinned.set()
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
         """As `RowCache.get`. After UNKNOWN, `cache.load` has the answer."""
@@ -73,7 +92,7 @@ class Memtable:
 
     def flush_if_due(self) -> None:
         """Flush if there is enough and nobody else does. Whoever needs the rows in DuckDB learns of a failure."""
-        if self._active.size_bytes >= FLUSH_BYTES and not self._flushing.locked():
+        if self._active.size_bytes >= FLUSH_BYTES and not self._flushing.locked() and self._unpinned.is_set():
             with suppress(Error):
                 self.flush()
 
@@ -101,11 +120,14 @@ class Memtable:
         """Bring the writes that were set aside into DuckDB, unless another thread has. Raises as `flush`."""
         with self._writing:
             if self._frozen is not None:
+                self._unpinned.wait()
                 is_retry, self._was_tried = self._was_tried, True
                 self._write(*self._frozen, is_retry=is_retry)
 
     def wait(self) -> None:
-        """Return when a flush that is running has ended."""
+        """Return when a flush that is running has ended, and a checkpoint that would hold up the next."""
+        if self.is_held_up:
+            self._unpinned.wait()
         with self._flushing:
             pass
 

@@ -121,7 +121,8 @@ class Prepared:
 
     is_ending: whether somebody ends it now. is_lost: whether another node may have changed what it has locked, or an
     attempt to end it may have succeeded: until the next `load` nobody knows here. write_sets: by shard, all that its
-    commit writes, if it was prepared here and DuckDB has seen none of it.
+    commit writes, if it was prepared here and DuckDB has seen none of it. session: that has prepared it; empty if that
+    was before this process had the locks.
     """
 
     name: str
@@ -130,6 +131,7 @@ class Prepared:
     is_ending: bool = False
     is_lost: bool = False
     write_sets: Mapping[int, WriteSet] | None = None
+    session: str = ""
 
 
 class PreparedTransactions:
@@ -172,7 +174,7 @@ class PreparedTransactions:
                     sqlstate="42710",
                     hint="Use SHOW TRANSACTIONS to list prepared transactions.",
                 )
-            found = self._known[name] = Prepared(name, transaction)
+            found = self._known[name] = Prepared(name, transaction, session=transaction.session)
             return found
 
     def detach(self, prepared: Prepared, owner: Owner) -> Head:
@@ -224,6 +226,11 @@ class PreparedTransactions:
         """Of all that are prepared, and not yet known to be over."""
         with self._guard:
             return [name for name, one in self._known.items() if one.head is not None]
+
+    def orphans(self, sessions: Collection[str]) -> Sequence[str]:
+        """The `names` of those whose session is not among these open ones."""
+        with self._guard:
+            return [name for name, one in self._known.items() if one.head and one.session not in sessions]
 
     # Ending
 

@@ -3,7 +3,8 @@
 Whoever commits puts an entry into the log, makes it durable, and only then commits in DuckDB, in the order of the log.
 The file changes only by checkpoints. Each notes in it which entry the shard has come to, so that after a crash it is
 known what is missing.
-Promises: commits are applied in the order of the log. After an fsync that failed the shard takes no more changes until
+Promises: commits are applied in the order of the log. Point writes commit during a checkpoint, and stay in the memtable
+until it has ended. After an fsync that failed the shard takes no more changes until
 the database is opened again.
 Leaves to others: commits (`commit.py`), what a crash left behind (`recovery.py`).
 """
@@ -12,7 +13,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Set
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import Error, InternalError, OperationalError
@@ -171,7 +172,8 @@ class ShardStore:
         Gives what `position` said before the shard's next commit; None if none could be written.
         """
         with self.mutex:
-            found = position() if self._checkpoint() else None
+            # Point writes go on during the first, which leaves little for the second.
+            found = position() if self._checkpoint() and self._checkpoint(is_exclusive=True) else None
             self._backups += 1
         try:
             yield found
@@ -190,7 +192,7 @@ class ShardStore:
             with self.mutex:
                 self._copies -= 1
 
-    def _checkpoint(self, *, is_urgent: bool = False) -> bool:
+    def _checkpoint(self, *, is_urgent: bool = False, is_exclusive: bool = False) -> bool:
         self.check()
         if self._copies or (self._backups and not is_urgent) or self.pinned.blocks_checkpoint:
             return False
@@ -198,7 +200,7 @@ class ShardStore:
         self._staged.discard()  # On all shards: a writer also has a snapshot of those that it has read.
         self.memtable.flush()
         crashpoints.reach("checkpoint-begun")
-        connection = self._instance.cursor()
+        connection, applied = self._instance.cursor(), self.applied
         try:
             if self.log is not None:
                 self.log.prepare_checkpoint()
@@ -206,7 +208,11 @@ class ShardStore:
             with interruption.undisturbed():
                 if self.log is not None:
                     self._note(connection)
-                duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
+                with (
+                    self.memtable.pinned(),
+                    nullcontext() if is_exclusive else self.mutex.admitting_write_sets(),
+                ):
+                    duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
         except Error as error:
             if error.sqlstate == "40001":
                 return False
@@ -218,7 +224,7 @@ class ShardStore:
         crashpoints.reach("checkpoint-written")
         if self.log is not None:
             self._postpone_checkpoint(0, self.log.last_sequence)
-            self.log.checkpointed(self.applied)
+            self.log.checkpointed(applied)
             crashpoints.reach("log-truncated")
         return True
 

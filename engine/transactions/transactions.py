@@ -26,7 +26,7 @@ from .expression_indexes import ExpressionIndex, check_new_rows
 from .gate import CommitGate
 from .ids import TransactionIds
 from .locks import Mode, Resource, rows_on
-from .lull import Lull
+from .lull import Lulls
 from .prepared import PreparedTransactions
 from .snapshots import Snapshots
 from .staged_writes import StagedWrites
@@ -85,9 +85,9 @@ class Transactions:
         applying: Callable[[Sequence[int]], AbstractContextManager[None]],
         statement: Callable[[str], str] = lambda _owner: "",
     ) -> None:
-        self.gate = CommitGate(self.show, self.show)
+        self.gate = CommitGate(self.show, self.show, self._is_held_up)
         self.holds = CommitHolds()
-        self.lull: Lull | None = None
+        self.lulls = Lulls()
         self.locks = Locks(statement)
         self.snapshots = Snapshots()
         self.watches = Watches()
@@ -136,6 +136,12 @@ class Transactions:
         for number in list(self.stores) if numbers is None else numbers:
             self.stores[number].memtable.flush()
 
+    def _is_held_up(self, numbers: Collection[int] | None) -> bool:
+        return any(
+            self.stores[one].memtable.is_held_up
+            for one in (list(self.stores) if numbers is None else numbers)
+        )
+
     @contextmanager
     def frozen(self, numbers: Collection[int]) -> Iterator[int]:
         """As `gate.snapshot`, for a block that only begins DuckDB transactions: point writes commit meanwhile.
@@ -145,9 +151,13 @@ class Transactions:
         shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
         memtables = [self.stores[number].memtable for number in shards]
         with ExitStack() as frozen, ExitStack() as gate:
-            for memtable in memtables:
-                memtable.wait()  # Else all commits would wait for another's flush.
-            last = gate.enter_context(self.gate.snapshot(()))
+            while True:
+                for memtable in memtables:
+                    memtable.wait()  # Else all commits would wait for another's flush.
+                last = gate.enter_context(self.gate.snapshot(()))
+                if not self._is_held_up(shards):
+                    break
+                gate.close()
             if filled := [memtable for memtable in memtables if not memtable.is_empty]:
                 for memtable in memtables:
                     frozen.enter_context(memtable.frozen())
@@ -198,9 +208,9 @@ class Transactions:
         statement: str = "",
         waits: bool = True,
     ) -> Transaction:
-        """A new transaction. waits: False if the caller has just seen that there is no lull."""
-        if waits and (lull := self.lull) is not None and not read_only:
-            lull.wait()
+        """A new transaction. waits: for a lull to end; not if open transactions may be waiting for this one."""
+        if waits and not read_only:
+            self.lulls.wait()
         transaction = Transaction(
             self._ids.next(), session, isolation, read_only, implicit, statement=statement
         )

@@ -10,6 +10,7 @@ import logging
 import socket
 import ssl
 import threading
+from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import OperationalError
@@ -18,8 +19,6 @@ from duckraft.engine.threads import start_thread
 from ..address import Address
 
 if TYPE_CHECKING:
-    from uvicorn import Server as Uvicorn
-
     from ..server import Server
 
 PROTOCOL = "http"
@@ -44,15 +43,15 @@ class HttpServer:
         self.address = Address(address.host, self._socket.getsockname()[1])
         self._listening = Listening(PROTOCOL, self.address)
         server.listenings.append(self._listening)
-        self._uvicorn: Uvicorn | None = None
+        self._closing: Future[None] = Future()
         self._is_closing = threading.Event()
         self._thread = start_thread(self._run, name="duckraft-http")
 
     def close(self) -> None:
         """End what is being answered, and the thread. Not in the event loop that it serves."""
         self._is_closing.set()
-        if self._uvicorn is not None:
-            self._uvicorn.should_exit = True
+        if not self._closing.done():
+            self._closing.set_result(None)
         self._thread.join()
         self._socket.close()
 
@@ -84,11 +83,19 @@ class HttpServer:
             timeout_graceful_shutdown=_CLOSE_S,
             **options,
         )
-        self._uvicorn = uvicorn.Server(config)
-        self._uvicorn.should_exit = self._is_closing.is_set()
+        closing = self._closing
+
+        class Uvicorn(uvicorn.Server):
+            async def main_loop(self) -> None:
+                """Uvicorn's own wakes ten times a second to look whether it is to exit."""
+                closed = asyncio.wrap_future(closing)
+                while not closed.done():
+                    await self.on_tick(0)  # Renews the Date header.
+                    await asyncio.wait([closed], timeout=1)
+
         try:
             with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-                runner.run(self._uvicorn.serve([self._socket]))
+                runner.run(Uvicorn(config).serve([self._socket]))
         except Exception:
             log.exception("HTTP server stopped unexpectedly")
 

@@ -54,7 +54,7 @@ class SharedAlerts:
         try:
             self._watch.adopt(decode(message))
         except (ValueError, KeyError, TypeError) as error:
-            log.warning("invalid alert message from node %d: %s", sender, error)
+            log.warning("invalid alert message from %s: %s", self._links.describe(sender), error)
 
 
 def is_on_duty(cluster: Cluster) -> bool:

@@ -12,8 +12,8 @@ import logging
 import threading
 from collections.abc import Callable, Iterable, Sequence
 
-from duckraft.engine.coordination.kept_lease import KeptLease
 from duckraft.engine.coordination.membership import Member, Presence
+from duckraft.engine.coordination.mirror import Mirror
 from duckraft.engine.errors import (
     Error,
     InterfaceError,
@@ -28,12 +28,11 @@ from .directory import NodeDirectory
 from .links.links import Links
 from .links.services import Peer
 
-ABSENT_S = 5.0
-"""After so long without a sign of life a node counts as gone."""
+_AFTER_ERROR_S = 5.0
 _SERVICE, REMOVAL = "address", "removal"
 _REMOVED = "42710"
 _MEET_S = 1.0
-_LOOK_S = 0.25
+_LOOK_S = 2.0
 _PAUSE_S, _PAUSE_MAX_S = 0.2, 2.0
 
 log = logging.getLogger("duckraft.node")
@@ -71,12 +70,15 @@ class Attendance:
             links.learn(number, place)
         links.serve(_SERVICE, self._answer)
         links.serve(REMOVAL, self._answer_removal)
+        self._following: Mirror[tuple[Presence, ...]] | None = None
         self._closing = threading.Event()
         self._thread = start_thread(self._run, name="duckraft-attendance", daemon=True)
 
     def close(self) -> None:
         """Leave, so that the others need not wait for this node. Closing twice is fine."""
         self._closing.set()
+        if self._following is not None:
+            self._following.close()
         self._thread.join()
 
     def __enter__(self) -> Attendance:
@@ -103,7 +105,7 @@ class Attendance:
                     self._leave(error)
                     return
                 log.warning("could not report this node's liveness: %s", error.message)
-                self._closing.wait(ABSENT_S)
+                self._closing.wait(_AFTER_ERROR_S)
 
     def _leave(self, why: Error) -> None:
         log.error("this node is no longer a member of the cluster: %s", why.message)
@@ -111,19 +113,19 @@ class Attendance:
         self._removed(why)
 
     def _attend(self) -> None:
-        """Be there until the lease is lost. Raises errors.Error."""
+        """Be there until contact with the store is lost. Raises errors.Error."""
         self._coordination.check()
         try:
             member = self._members.update(self._me)
         except OperationalError:
             self._coordination.check()  # Again: the store may have been set back to a backup meanwhile.
             raise
-        with KeptLease(self._coordination.store, ABSENT_S) as lease:
-            self._members.announce(member, lease)
+        with self._coordination.attending(member) as is_in_contact:
             self._is_alone = False
             with self._members.follow() as following:
+                self._following = following
                 self._learn(following.value)
-                while lease.is_alive() and not self._closing.is_set():
+                while is_in_contact() and not self._closing.is_set():
                     if following.poll(_LOOK_S):
                         self._learn(following.value)
 

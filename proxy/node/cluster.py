@@ -50,6 +50,7 @@ _ASK_S = 10.0
 _TELL_S = 1.0
 _NOT_REACHED = "08001"
 _HAND_OVER, _REPAIR, _MARK, _CHECKSUMS = "hand-over", "repair", "mark", "checksums"
+_RESTART = "restart"
 
 Groups = Callable[[Change, float], None]
 """Has the membership of all Raft groups of the cluster changed."""
@@ -58,7 +59,7 @@ Groups = Callable[[Change, float], None]
 class NodeCluster:
     """Of one node, whose replica runs. Safe for threads.
 
-    change_groups: as `Groups`. open_session: a session at the node of a number.
+    change_groups: as `Groups`. open_session: a session at the node of a number. restart: this node.
     """
 
     def __init__(
@@ -70,7 +71,9 @@ class NodeCluster:
         duties: Duties,
         change_groups: Groups,
         open_session: Callable[[int, Client, float], PrimarySession],
+        restart: Callable[[], None],
     ) -> None:
+        self._restart = restart
         self.node = links.me.name
         self._links = links
         self._replica = replica
@@ -87,6 +90,7 @@ class NodeCluster:
         self._telling = Telling(links, replica.gateway, duties)
         links.serve(_HAND_OVER, self._answer_hand_over)
         links.serve(_REPAIR, self._answer_repair)
+        links.serve(_RESTART, self._answer_restart)
         links.serve(_MARK, self._answer_mark)
         links.serve(_CHECKSUMS, self._answer_checksums)
 
@@ -286,7 +290,9 @@ class NodeCluster:
             raise _no_primary()
         if target is not None and primary == target.number:
             return target.name
-        number = None if target is None else target.number
+        return self._hand_over(primary, None if target is None else target.number, timeout_s)
+
+    def _hand_over(self, primary: int, number: int | None, timeout_s: float) -> str:
         if primary == self._links.me.number:
             self._duties.office.hand_over(number, timeout_s)
         else:
@@ -313,7 +319,7 @@ class NodeCluster:
         member = self._member(node)
         self._members.set_state(node, MemberState.DRAINING)
         if self._primary() == member.number:
-            self.fail_over(None, timeout_s)
+            self._hand_over(member.number, None, timeout_s)
 
     def resume(self, node: str) -> None:
         """Have a drained node take part again."""
@@ -403,6 +409,21 @@ class NodeCluster:
                 f'node "{node}" has not resumed replication yet', sqlstate="57P03", retryable=True
             )
 
+    def restart(self, node: str, timeout_s: float) -> None:
+        """Have a node run its program again; return when it reports again, or at once for this one."""
+        member = self._member(node)
+        if member.number == self._links.me.number:
+            self._restart()
+            return
+        before = self._started_at(member)
+        b"".join(self._links.ask(member.number, _RESTART, b"", _ASK_S))
+        if not until(lambda: self._started_at(member) != before, timeout_s):
+            raise OperationalError(
+                f'node "{node}" has not come back after its restart',
+                sqlstate="57P03",
+                hint="See its log. No further node was restarted.",
+            )
+
     def _started_at(self, member: Member) -> float | None:
         heard = self._reports.heard().get(member.number)
         return None if heard is None else heard.report.started_at
@@ -424,6 +445,11 @@ class NodeCluster:
 
     def _answer_repair(self, peer: Peer, _: bytes) -> Iterable[bytes]:
         self._replica.give_up(f"repair requested by node {peer.node.name}")
+        return [b""]
+
+    def _answer_restart(self, peer: Peer, _: bytes) -> Iterable[bytes]:
+        self._duties.events.note_node("restart", self.node, f"restarts at the request of {peer.node.name}")
+        self._restart()
         return [b""]
 
     def _answer_mark(self, _: Peer, request: bytes) -> Iterable[bytes]:

@@ -72,9 +72,9 @@ class ClusterState:
             self._coordination.check()  # As above.
         self.members = members
         for name in sorted(names - known) if known else ():
-            self._events.note("joined", name, f"node {name} joined the cluster")
+            self._events.note_node("joined", name, "joined the cluster")
         for name in sorted(known - names):
-            self._events.note("removed", name, f"node {name} left the cluster")
+            self._events.note_node("removed", name, "left the cluster")
 
 
 def _members(presences: Sequence[Presence]) -> Sequence[Member]:

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
-from duckraft.engine.coordination.membership import Membership
+from duckraft.engine.coordination.membership import Member, Membership
 from duckraft.engine.coordination.raft_store import RaftStore
 from duckraft.engine.coordination.store import Store
 from duckraft.engine.coordination.watchable_keyspace import WatchableKeySpace
@@ -56,6 +57,14 @@ class Coordination(ABC):
     @abstractmethod
     def change_membership(self, change: group.Change, timeout_s: float) -> None:
         """Change which nodes keep the store. Raises StoreUnavailableError."""
+
+    @abstractmethod
+    def attending(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:
+        """While a member is there. Gives whether it is still in contact with the store. Raises errors.Error."""
+
+    def server(self) -> Node | None:
+        """This node's Raft server, if the nodes keep the store."""
+        return None
 
     @abstractmethod
     def hand_over(self) -> None:
@@ -108,6 +117,13 @@ class OwnCoordination(Coordination):
 
     def change_membership(self, change: group.Change, timeout_s: float) -> None:
         self.node.change_membership(change, timeout_s)
+
+    def attending(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:  # noqa: ARG002
+        """Without a lease, whose renewals would keep the log from quiescing."""
+        return nullcontext(lambda: self.leader() is not None)
+
+    def server(self) -> Node:
+        return self.node
 
     def hand_over(self) -> None:
         status = self.node.status()

@@ -80,6 +80,8 @@ class Data:
         self._links = links
         self._tell_failed = failed
         self._closing = threading.Event()
+        self.on_role: Callable[[], None] = lambda: None
+        """Called when this node becomes the primary, or is it no longer."""
         files = DiskLog.open(path / JOURNAL_NAME, cluster=me.cluster, server=me.number, first=Membership())
         channel = RaftChannel(links, CHANNEL)
         self.journal = Journal(me.number, files, channel, settings=settings_on(path), clock=CLOCK)
@@ -87,7 +89,12 @@ class Data:
             if not is_copy:
                 high_water.check(_GROUP, self.journal.driver.status())
             self.replica = Replica.open(
-                path, self.journal, threads=threads, memory_limit=memory_limit, on_failure=self._fail
+                path,
+                self.journal,
+                threads=threads,
+                memory_limit=memory_limit,
+                on_role=lambda _: self.on_role(),
+                on_failure=self._fail,
             )
         except BaseException:
             self.journal.close()
@@ -163,7 +170,9 @@ class Data:
                 if error.message not in told:
                     told.add(error.message)
                     log.info(
-                        "keeping the local files until node %d sends a new copy: %s", number, error.message
+                        "keeping the local files until %s sends a new copy: %s",
+                        self._links.describe(number),
+                        error.message,
                     )
                 self._closing.wait(_PAUSE_S)
 
@@ -196,17 +205,24 @@ def copy_files(path: Path, links: Links, others: Sequence[int], check: Callable[
         except Error as error:
             is_full = error.sqlstate == _DISK_FULL
             if is_full and base_backup.forget_old(path):
-                log.warning("removing the old files to free space for the copy from node %d", number)
+                log.warning(
+                    "removing the old files to free space for the copy from %s", links.describe(number)
+                )
                 continue  # The primary is there, and has everything.
             if not error.retryable and error.sqlstate[:2] in _OWN_FAILURES and not is_full:
                 raise
             if error.message not in told:
                 told.add(error.message)
                 level = logging.WARNING if is_full else logging.INFO
-                log.log(level, "could not copy the database from node %d yet: %s", number, error.message)
+                log.log(
+                    level,
+                    "could not copy the database from %s yet: %s",
+                    links.describe(number),
+                    error.message,
+                )
             time.sleep(_ROOM_S if is_full else _PAUSE_S)
         else:
-            log.info("copied the database from node %d", number)
+            log.info("copied the database from %s", links.describe(number))
             return
 
 

@@ -20,6 +20,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES
 from duckraft.engine.version import __version__
 
+from ..memory import give_back_memory
 from .cluster_state import ClusterState
 from .coordination import Coordination
 from .events import Events
@@ -30,12 +31,15 @@ from .high_water import HighWaterMarks
 from .links.links import Links
 from .office import Office
 from .repeating import Repeating
-from .reports import INTERVAL_S, Heard, Report, Reports
+from .reports import IDLE_INTERVAL_S, INTERVAL_S, PROTOCOL_VERSION, Heard, Report, Reports
 from .vacancy import Vacancy
 
 RECOVERY = "recovery."
 """What the names of the settings begin with that say how a node comes back after a failure."""
 IMMEDIATE = "immediate"
+_HEALTH_S = 2.0
+_STORE_S = 1.0
+_TRIM_S = 30.0
 
 
 class Duties:
@@ -67,15 +71,19 @@ class Duties:
             self._threads = int(duck.rows(connection, "SELECT system.main.current_setting('threads')")[0][0])
         self._started_at = time.time()
         self._store_trouble = ""
-        self.events = Events(replica.gateway.monitor.cluster_events)
+        self._trimmed_s = time.monotonic()
+        self.events = Events(replica.gateway.monitor.cluster_events, links.shown)
         self.state = ClusterState(coordination, configuration, self.events)
         self.reports = Reports(links, self._report)
         self.detector = FailureDetector(links, self.reports, self.state)
         self.vacancy = Vacancy(replica, self.state, self.reports, self.detector)
         self.freshness = Freshness(links, replica, self.state, self.detector)
-        self.office = Office(links.me.number, replica, self.state, self.reports, self.detector)
+        self.office = Office(links, replica, self.state, self.reports, self.detector)
         self._replicas_keep_up = True
+        self._looking: Repeating | None = None
         self._repeating: list[Repeating] = []
+        self.watchers: list[Callable[[], None]] = []
+        """Told of what `notice_change` is."""
 
     def start(self) -> None:
         """Begin, by what was known last of members and settings: the store may be away."""
@@ -88,11 +96,18 @@ class Duties:
             self._replica.journal.driver.status().membership.members, VERSION_WITH_DIRECTIVES
         )
         self.state.start(self._take_settings)
-        self._repeating = [
-            Repeating("reports", self._look_round, INTERVAL_S),
-            Repeating("health", self._health.look, 1.0),
-            Repeating("coordination", self._look_after_store, 1.0),
-        ]
+        self._looking = Repeating("reports", self._look_round, INTERVAL_S)
+        self._repeating = [self._looking, Repeating("health", self._health.look, _HEALTH_S)]
+        if self._coordination.server() is None:
+            self._repeating.append(Repeating("coordination", self._look_after_store, _STORE_S))
+        self._links.on_loss = self.notice_change
+
+    def notice_change(self) -> None:
+        """A link has failed, or this node has a new role. Returns at once."""
+        if self._looking is not None:
+            self._looking.wake()
+        for watcher in self.watchers:
+            watcher()
 
     def close(self) -> None:
         """End. Closing twice is fine."""
@@ -107,7 +122,7 @@ class Duties:
         return self._coordination.leader()
 
     def _look_round(self) -> None:
-        self.detector.look()
+        self.detector.look(INTERVAL_S if self._looking is None else self._looking.interval_s)
         members = self.state.members
         own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
         heard = self.reports.heard()
@@ -126,6 +141,22 @@ class Duties:
             if status.leader not in (None, member.number) and self.detector.is_silent(member.number):
                 self._give_up(member.number)
         self.office.look(own)
+        self._advise_logs()
+
+    def _advise_logs(self) -> None:
+        """Let the Raft logs rely on the failure detector, and report less often while they do."""
+        data, store = self._replica.journal.driver, self._coordination.server()
+        slack_s = self.detector.slack_s()
+        for log in (data,) if store is None else (data, store):
+            log.advise(
+                may_quiesce=self.detector.vouches_for(log.status().membership.members), slack_s=slack_s
+            )
+        is_idle, now_s = data.status().is_quiescent, time.monotonic()
+        if self._looking is not None:
+            self._looking.interval_s = IDLE_INTERVAL_S if is_idle else INTERVAL_S
+        if is_idle and now_s > self._trimmed_s + _TRIM_S:
+            self._trimmed_s = now_s
+            give_back_memory()
 
     def _note_events(self, members: Sequence[Member], heard: Mapping[int, Heard]) -> None:
         self.events.compare(
@@ -137,7 +168,9 @@ class Duties:
 
     def _report(self) -> Report:
         status, replica = self._replica.journal.driver.status(), self._replica
-        health, ailments = self._health.state(status, is_full=replica.is_full)
+        health, ailments = self._health.state(
+            status, is_full=replica.is_full, slack_s=self.detector.slack_s()
+        )
         behind_bytes = {str(number): replica.journal.bytes_after(at) for number, at in status.matches.items()}
         return Report(
             name=self._links.me.name,
@@ -157,6 +190,8 @@ class Duties:
             marks=self._high_water.own(),
             has_leader=status.leader is not None,
             operations_version=VERSION_WITH_DIRECTIVES,
+            protocol_version=PROTOCOL_VERSION,
+            delay_s=round(self.detector.delay_s, 3),
         )
 
     def _look_after_store(self) -> None:

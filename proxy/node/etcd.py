@@ -11,14 +11,16 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
 from duckraft.engine.coordination.copied_store import CopiedStore
 from duckraft.engine.coordination.etcd import EtcdStore
 from duckraft.engine.coordination.etcd_gateway import Login
-from duckraft.engine.coordination.membership import Membership
+from duckraft.engine.coordination.kept_lease import KeptLease
+from duckraft.engine.coordination.membership import Member, Membership
 from duckraft.engine.coordination.ownership import claim, owner
 from duckraft.engine.coordination.store import Store
 from duckraft.engine.errors import Error, ProgrammingError, StoreUnavailableError
@@ -31,6 +33,7 @@ from .options import EtcdOptions
 from .secret import read_own_file
 
 _FILE_NAME = "etcd-copy.json"
+_LEASE_S = 5.0
 _ANSWER_S = 2.0
 _PAUSE_S = 0.5
 _PUT_BACK = (
@@ -145,6 +148,12 @@ class EtcdCoordination(Coordination):
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
         """Nodes have no part in keeping it."""
+
+    @contextmanager
+    def attending(self, member: Member) -> Iterator[Callable[[], bool]]:
+        with KeptLease(self.store, _LEASE_S) as lease:
+            self.members.announce(member, lease)
+            yield lease.is_alive
 
     def hand_over(self) -> None:
         """There is nothing to hand over."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import time
 from collections import Counter, deque
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from duckraft.engine.services.cluster import ClusterEvent
 
@@ -23,9 +23,13 @@ log = logging.getLogger("duckraft.node")
 
 
 class Events:
-    """Of one node, the last thousand. counts: how many of each kind there were. Any thread may call the methods."""
+    """Of one node, the last thousand. Any thread may call the methods.
 
-    def __init__(self, counts: Counter[str]) -> None:
+    counts: how many of each kind there were. shown: as in `Links`.
+    """
+
+    def __init__(self, counts: Counter[str], shown: Callable[[str], str] = str) -> None:
+        self._shown = shown
         self._counts = counts
         self._events: deque[ClusterEvent] = deque(maxlen=_EVENTS)
         self._there: set[str] = set()
@@ -44,6 +48,10 @@ class Events:
         self._counts[kind] += 1
         log.info("%s", message, extra={"kind": kind, "about": node})
 
+    def note_node(self, kind: str, node: str, predicate: str) -> None:
+        """As `note`, with a message that begins with the node."""
+        self.note(kind, self._shown(node), f"node {self._shown(node)} {predicate}")
+
     def compare(
         self,
         there: set[str],
@@ -58,27 +66,25 @@ class Events:
         be there, which drained and removed ones need not; None for all. vacant_s: for how long there was no primary.
         """
         for name in sorted(there - self._there):
-            self.note("present", name, f"node {name} is reachable")
+            self.note_node("present", name, "is reachable")
         for name in sorted(self._there - there):
             if awaited is None or name in awaited:
-                self.note("lost", name, f"node {name} is unreachable")
+                self.note_node("lost", name, "is unreachable")
         self._there = there
         reports = [one.report for one in heard.values() if one.report.name in there]
         unwell = {one.name: ", ".join(one.ailments) for one in reports if one.health < UNWELL}
         for name in sorted(unwell.keys() - self._unwell):
-            self.note("unwell", name, f"node {name} is unhealthy: {unwell[name]}")
+            self.note_node("unwell", name, f"is unhealthy: {unwell[name]}")
         for name in sorted((self._unwell - unwell.keys()) & there):
-            self.note("well", name, f"node {name} is healthy again")
+            self.note_node("well", name, "is healthy again")
         self._unwell = set(unwell)
         self._compare_primary(heard, vacant_s)
 
     def _compare_primary(self, heard: Mapping[int, Heard], vacant_s: float) -> None:
         if vacant_s > _VACANT_S and self._primary and not self._is_vacant:
             self._is_vacant = True
-            self.note(
-                "no_primary",
-                self._primary,
-                f"node {self._primary} is no longer the primary; the cluster has no primary",
+            self.note_node(
+                "no_primary", self._primary, "is no longer the primary; the cluster has no primary"
             )
         is_found = self._is_vacant and vacant_s == 0
         primary = primary_among(heard)
@@ -88,4 +94,4 @@ class Events:
         self._primary, self._term = newest.name, newest.term
         if newest.name != before or is_found:
             self._is_vacant = False
-            self.note("primary", newest.name, f"node {newest.name} is the primary, in term {newest.term}")
+            self.note_node("primary", newest.name, f"is the primary, in term {newest.term}")

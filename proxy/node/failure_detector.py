@@ -1,7 +1,7 @@
 """Which nodes are there, by what was heard of them lately.
 
 Promises: a node that was paused itself does not take the others for gone: what they have said meanwhile is still to be
-read.
+read. A node that is short of CPU is given more time, in proportion to the delays that it has reported.
 Leaves to others: pings (`links`), what follows from an absence.
 """
 
@@ -13,12 +13,18 @@ from collections.abc import Iterable
 
 from .cluster_state import ClusterState
 from .links.links import Links
-from .reports import Reports
+from .reports import PROTOCOL_VERSION, Reports
 
 _SILENT_S = 1.0
 """Nodes speak several times a second: one that says nothing for so long has failed, or cannot be reached."""
 _GONE_S = 2.0
 """Statements wait for a node that is silent for less: it may be busy."""
+
+
+_SLACK_PER_DELAY, _SLACK_MAX_S = 20, 2.0
+"""Scheduling delays have a long tail. Beyond the maximum, links are cut and the node counts as lost anyway."""
+_USUAL_DELAY_S = 0.01
+_DELAY_HALF_LIFE_S = 30.0
 
 
 class FailureDetector:
@@ -35,9 +41,14 @@ class FailureDetector:
         self._expected_from_s: dict[int, float] = {}
         """Since when each node that votes does."""
 
-    def look(self) -> None:
-        """Notice whether this node was paused since the last call."""
+        self.delay_s = 0.0
+        """The longest recent delay of `look`. It fades."""
+
+    def look(self, interval_s: float = math.inf) -> None:
+        """Notice whether this node was paused or delayed. interval_s: after which this call was due."""
         now_s = time.monotonic()
+        elapsed_s = now_s - self._looked_s
+        self.delay_s = max(self.delay_s * 0.5 ** (elapsed_s / _DELAY_HALF_LIFE_S), elapsed_s - interval_s)
         if now_s - self._looked_s > _SILENT_S:
             self._paused_from_s, self._awake_from_s = self._looked_s, now_s
         self._looked_s = now_s  # The last of them: until then others see by it that there is a pause.
@@ -70,6 +81,21 @@ class FailureDetector:
     def answers(self, number: int) -> bool:
         """Whether a node was heard a moment ago, so that statements may count on it."""
         return self.is_there(number) and not self.is_silent(number, _GONE_S)
+
+    def slack_s(self) -> float:
+        """How much longer than `failure_timeout` a node may be silent while its connections are open."""
+        delay_s = max((one.report.delay_s for one in self._reports.heard().values()), default=0.0)
+        return min(_SLACK_PER_DELAY * max(0.0, delay_s - _USUAL_DELAY_S), _SLACK_MAX_S)
+
+    def vouches_for(self, numbers: Iterable[int]) -> bool:
+        """Whether these nodes are connected, report, can take changes, and understand Quiesce."""
+        heard = self._reports.heard()
+        return all(
+            number in heard
+            and heard[number].report.protocol_version >= PROTOCOL_VERSION
+            and not (heard[number].report.is_full or self._links.is_lost(number) or self.is_silent(number))
+            for number in numbers
+        )
 
     def is_full(self, number: int) -> bool:
         """Whether a node takes nothing for want of room on its disk."""

@@ -48,10 +48,13 @@ class Health:
         if self._question is not None:
             self._question.join(SLOW_S)
 
-    def state(self, status: Status, *, is_full: bool) -> tuple[int, tuple[str, ...]]:
-        """From 0, of no use, to 100; and what is wrong. is_full: whether the replica waits for room on its disk."""
+    def state(self, status: Status, *, is_full: bool, slack_s: float = 0.0) -> tuple[int, tuple[str, ...]]:
+        """From 0, of no use, to 100; and what is wrong.
+
+        is_full: whether the replica waits for room on its disk. slack_s: as `FailureDetector.slack_s`.
+        """
         ailments, asked_s = list(self._outside), self._asked_s  # Once: the answer may come at any moment.
-        if asked_s is not None and time.monotonic() - asked_s > SLOW_S:
+        if asked_s is not None and time.monotonic() - asked_s > SLOW_S + slack_s:
             ailments.append((80, "the database or its disk is not responding"))
         elif (error := self._answer) is not None:
             ailments.append((80, f"the database returns errors: {error.message}"))

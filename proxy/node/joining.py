@@ -75,7 +75,7 @@ class Admission:
         member = members.join(Member(peer.node.name, peer.node.id, asked["address"], asked["zone"]))
         self._coordination.change_membership(Change(ChangeKind.ADD_LEARNER, member.number), _CHANGE_S)
         addresses = {one.member.number: one.member.address for one in members.members()}
-        log.info("%s joined as node %d", member.name, member.number)
+        log.info("admitting node %s", self._links.shown(member.name))
         yield json.dumps({"cluster": cluster, "number": member.number, "addresses": addresses}).encode()
 
 
@@ -133,7 +133,7 @@ def promote(groups: Sequence[Group], number: int, check: Callable[[], None]) -> 
                 group.change_membership(Change(ChangeKind.PROMOTE, number), _CHANGE_S)
                 break
             except StoreUnavailableError as error:
-                log.warning("node %d is not a voting member yet: %s", number, error.message)
+                log.warning("this node is not a voting member yet: %s", error.message)
 
 
 def _endlessly(targets: Sequence[str]) -> Iterator[str]:

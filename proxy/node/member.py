@@ -14,6 +14,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
+from duckraft.engine.coordination.groups import node_of_member
 from duckraft.engine.coordination.membership import Member
 from duckraft.engine.errors import (
     Error,
@@ -79,8 +80,9 @@ class ClusterMember:
             new = options.cluster or secrets.token_hex(16)
             cluster = new if self._etcd is None else found(self._etcd, me.id)
             me = replace(me, cluster=cluster, number=1)
+        shown = str if options.cluster is None else node_of_member
         self.credentials = Credentials(secret, options.tls)
-        self.links = running.enter_context(Links(me, self.credentials))
+        self.links = running.enter_context(Links(me, self.credentials, shown=shown))
         self.high_water = HighWaterMarks(self.links)
         prepare(self.links)
         admission = Admission(self.links)
@@ -127,7 +129,7 @@ class ClusterMember:
         addresses = {me.number: self.address}
         self.directory.join(me.cluster, me.number, addresses, uses_etcd=self._etcd is not None)
         self._attend()
-        log.info("%s created a new cluster", me.name)
+        log.info("%s created a new cluster", self.links.shown(me.name))
 
     def _join(self) -> None:
         """Become a member of the cluster that the options name."""
@@ -138,7 +140,7 @@ class ClusterMember:
         self.directory.join(joined.cluster, joined.number, joined.addresses, uses_etcd=bool(etcd))
         self.links.adopt(self.directory.identity)
         self._follow()
-        log.info("%s joined the cluster as node %d", self._options.name, joined.number)
+        log.info("%s joined the cluster", self.links.shown(self._options.name))
 
     def _come_back(self) -> None:
         """Go on where the node was when it ended."""

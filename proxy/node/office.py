@@ -3,29 +3,47 @@
 That may be because a person says so, because this node is drained or comes back from a failure, or because it is not
 well enough to serve.
 
-Promises: statements wait while the office changes hands, and none is lost for that.
+A planned failover lets the successor catch up, has new transactions wait until the open ones have ended, and only then
+transfers the leadership. If they do not end soon, the waiting ones go on, and a later attempt waits longer.
+Promises: no transaction is aborted unless it outlasts all attempts, or has written nothing and outlasts `_IDLE_S`.
 Leaves to others: elections (`duckraft.engine.raft`).
 """
 
 from __future__ import annotations
 
+import itertools
+import json
 import logging
+import math
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from duckraft.engine.coordination.membership import MemberState
-from duckraft.engine.errors import OperationalError
+from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.raft.driver import Status
 from duckraft.engine.replication.replica import BEHIND_ENTRIES, Replica
 from duckraft.engine.threads import start_thread
+from duckraft.engine.transactions.transaction import State, Transaction
 
 from .cluster_state import ClusterState
 from .failure_detector import FailureDetector
+from .links.links import Links
+from .links.services import Peer
 from .repeating import until
 from .reports import UNWELL, Report, Reports
 
+_SERVICE = "catch-up"
 _TRY_S = 0.5
+_DRAIN_S = 0.3
+"""How long the first attempts have new transactions wait for open ones."""
+_SHORT_ATTEMPTS = 4
+_IDLE_S = 2.0
+_CAUGHT_UP_S = 0.15
+"""A successor that replays the present backlog in this time will be ready at once."""
+_ELECTION_S = 3.0
+"""New transactions wait no longer than this for a transfer that hangs."""
+_STEP_S = 0.002
 _FIRST_REPORT_S = 3.0
 
 log = logging.getLogger("duckraft.node")
@@ -35,16 +53,19 @@ class Office:
     """As one node has it, or could have it. Any thread may call `hand_over`; one calls `look`, again and again."""
 
     def __init__(
-        self, me: int, replica: Replica, state: ClusterState, reports: Reports, detector: FailureDetector
+        self, links: Links, replica: Replica, state: ClusterState, reports: Reports, detector: FailureDetector
     ) -> None:
-        self._me = me
+        self._links = links
+        self._me = links.me.number
         self._replica = replica
         self._state = state
         self._reports = reports
         self._detector = detector
         self._may_serve_from_s = 0.0
         self._giving_way: threading.Thread | None = None
+        self._handing_over = threading.Lock()
         self._closing = threading.Event()
+        links.serve(_SERVICE, self._answer_catch_up)
 
     def close(self) -> None:
         """Nothing is handed over any more when this returns. Closing twice is fine."""
@@ -53,36 +74,71 @@ class Office:
             self._giving_way.join()
 
     def hand_over(self, to: int | None, timeout_s: float) -> None:
-        """On the primary: have another node take the office, once what runs has ended. to: None for the best one.
+        """On the primary: have another node take the office. to: None for the best one.
 
-        Statements that come meanwhile wait. Raises OperationalError (55000) if there is nobody, or it did not work.
+        Open transactions and the successor get half of the time. Raises OperationalError (55000) if there is nobody,
+        or it did not work.
         """
-        driver, server = self._replica.journal.driver, self._replica.gateway.server
+        began_s = time.monotonic()
+        with self._handing_over:
+            if not self._replica.journal.driver.status().leads:
+                return
+            target, patient_until_s = self._target(to, timeout_s), began_s + timeout_s / 2
+
+            def is_over() -> bool:
+                is_in_vain = self._closing.is_set() or not self._detector.answers(target)
+                return is_in_vain or time.monotonic() > patient_until_s or not self._replica.is_primary
+
+            def is_drained() -> bool:
+                return not self._open_transactions(of_writers=time.monotonic() > began_s + _IDLE_S)
+
+            for attempt in itertools.count(1):
+                drain_s = _DRAIN_S * 2 ** max(0, attempt - _SHORT_ATTEMPTS)
+                until(lambda: is_over() or self._has_caught_up(target, _CAUGHT_UP_S), math.inf)
+                with self._replica.gateway.transactions.lulls.holding(drain_s + _ELECTION_S):
+                    until(lambda: is_over() or is_drained(), drain_s, _STEP_S)
+                    # Twice: a transaction may have passed the lull just before it began.
+                    if is_over() or (is_drained() and self._has_caught_up(target, drain_s) and is_drained()):
+                        self._transfer(target, began_s + timeout_s)
+                        return
+                until(is_over, _DRAIN_S)
+
+    def _target(self, to: int | None, timeout_s: float) -> int:
         if to is None:
             until(lambda: self._successor() or not self._awaits_report(), min(timeout_s, _FIRST_REPORT_S))
         target = self._successor() if to is None else to
-        if target is None or target not in driver.status().membership.voters:
+        if target is None or target not in self._replica.journal.driver.status().membership.voters:
             raise OperationalError(
                 "no other node can become the primary now",
                 sqlstate="55000",
                 hint="The new primary must be reachable and caught up. Check SHOW REPLICAS.",
             )
-        ends_at = time.monotonic() + timeout_s
-        # Else a person has paused it, who also resumes it.
-        pauses = server is not None and server.state == "running"
-        if server is not None and pauses:
-            server.pause()
+        return target
+
+    def _transfer(self, target: int, ends_at: float) -> None:
+        """Return when this node sends transactions to another. Raises OperationalError (55000)."""
+        driver = self._replica.journal.driver
+        while driver.status().leads:
+            driver.transfer_leadership(target)
+            has_left = until(lambda: not driver.status().leads, _TRY_S, _STEP_S)
+            is_in_vain = self._closing.is_set() or not self._detector.answers(target)
+            if not has_left and (is_in_vain or time.monotonic() > ends_at):
+                raise OperationalError("the other node did not take over in time", sqlstate="55000")
+        until(lambda: not self._replica.is_primary, _TRY_S, _STEP_S)
+
+    def _has_caught_up(self, target: int, within_s: float) -> bool:
+        """Whether a node applies all that this one has within some time. One of an earlier version is not asked."""
+        request = json.dumps([self._replica.journal.position, within_s]).encode()
         try:
-            until(lambda: self._closing.is_set() or not self._is_writing(), timeout_s / 2)
-            while driver.status().leads:
-                driver.transfer_leadership(target)
-                has_left = until(lambda: not driver.status().leads, _TRY_S)
-                is_in_vain = self._closing.is_set() or not self._detector.answers(target)
-                if not has_left and (is_in_vain or time.monotonic() > ends_at):
-                    raise OperationalError("the other node did not take over in time", sqlstate="55000")
-        finally:
-            if server is not None and pauses:
-                server.resume()
+            return bool(json.loads(b"".join(self._links.ask(target, _SERVICE, request, within_s + _TRY_S))))
+        except Error as error:
+            return isinstance(error, ProgrammingError)
+
+    def _answer_catch_up(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        position, within_s = json.loads(request)
+        journal = self._replica.journal
+        journal.pacing.hurry()
+        return [json.dumps(until(lambda: journal.position >= position, within_s, _STEP_S)).encode()]
 
     def delay(self, delay_s: float) -> None:
         """This node comes back from a failure: it takes the office only after so long, if another one can."""
@@ -145,6 +201,16 @@ class Office:
         )
         return is_drained or own.health < UNWELL or time.monotonic() < self._may_serve_from_s
 
-    def _is_writing(self) -> bool:
-        active = list(self._replica.gateway.transactions.active.values())
-        return any(transaction.has_written for transaction in active)
+    def _open_transactions(self, *, of_writers: bool) -> list[Transaction]:
+        """Those that a failover would disturb. The snapshot of a distributed query is not: the query starts again.
+
+        of_writers: only those that have written or locked something, and are not prepared.
+        """
+        transactions = self._replica.gateway.transactions
+
+        def is_disturbed(one: Transaction) -> bool:
+            if transactions.binds(one):
+                return not of_writers or one.state is not State.PREPARED
+            return not (of_writers or one.read_only or one.left_out is not None)
+
+        return list(filter(is_disturbed, list(transactions.active.values())))

@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import field
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from duckraft.engine.lazy import dataclass
 
 from ..serving import ClientOptions
 from .links.identity import NodeTls
+
+if TYPE_CHECKING:
+    from .groups.fork_server import ForkServer
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,10 +66,12 @@ class NodeOptions:
     """What a node is started with.
 
     group_program: the command that runs a node of a group beside this one, as `groups/child.py` says; none: this node
-    knows no groups. processes: in the process of a group, how many processes its node has now.
+    knows no groups. processes: in the process of a group, how many processes its node has now. forks: starts the
+    same program faster, and with less memory.
     """
 
     member: MemberOptions
     clients: ClientOptions = field(default_factory=ClientOptions)
     group_program: tuple[str, ...] = ()
     processes: Callable[[], int] | None = None
+    forks: ForkServer | None = None

@@ -8,7 +8,9 @@ Leaves to others: the member (`member.py`), clients (`duckraft.proxy.serving`), 
 
 from __future__ import annotations
 
+import importlib
 import logging
+import pkgutil
 import sys
 import time
 from contextlib import ExitStack, suppress
@@ -30,6 +32,7 @@ from .balancer import Balancer
 from .cluster import NodeCluster
 from .duties import Duties
 from .groups.archiving import GroupArchiving
+from .groups.condition import serve_condition
 from .groups.groups import NodeGroups
 from .groups.settling import Settling
 from .groups.spreading import Spreading
@@ -43,12 +46,11 @@ from .options import NodeOptions
 from .repeating import Repeating
 from .sessions import NodeSessions
 
-_HAND_OVER_S = 2.0
+_HAND_OVER_S = 6.0
 _ROOM_S = 10.0
-_SPREAD_S = 1.0
-_MEMORY_S = 0.5
-_TASKS_S = 0.1
-"""How soon a node that has become the primary goes on with tasks: statements may wait at a fence of one."""
+_SPREAD_S = 2.0
+_MEMORY_S = 2.0
+_TASKS_S = 2.0
 _GROUP_ALERTS_S = 60.0
 """How often the process of a group looks at the rules of alerts. Those that are urgent, its home cluster looks at."""
 _DISK_FULL = "53100"
@@ -59,8 +61,35 @@ with Python's 5 ms, one busy session lengthens a round trip between nodes from 1
 log = logging.getLogger("duckraft.node")
 
 
-def run_node(options: NodeOptions, announce: Announce) -> None:
-    """Run a node until a signal or a statement ends it. The main thread calls it. Raises errors.Error."""
+_PRELOADED = (
+    *(
+        "duckraft.engine.alerts",
+        "duckraft.engine.gateway",
+        "duckraft.engine.measuring",
+        "duckraft.engine.planner",
+    ),
+    *(
+        "duckraft.engine.results",
+        "duckraft.engine.running",
+        "duckraft.engine.storage",
+        "duckraft.engine.transactions",
+    ),
+    "duckraft.proxy.lines",
+)
+
+
+def preload() -> None:
+    """Import what statements need: a new primary then does not keep them waiting, and forked processes share it."""
+    for name in _PRELOADED:
+        for module in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
+            importlib.import_module(module.name)
+
+
+def run_node(options: NodeOptions, announce: Announce) -> bool:
+    """Run a node until a signal or a statement ends it; whether that was RESTART.
+
+    The main thread calls it. Raises errors.Error.
+    """
     prepare_process(options.clients)
     sys.setswitchinterval(SWITCH_S)
     has_served = False
@@ -72,8 +101,7 @@ def run_node(options: NodeOptions, announce: Announce) -> None:
             announce(protocol, address)
 
         try:
-            _run(options, note)
-            return
+            return _run(options, note)
         except BaseBackupNeededError as error:
             log.warning("replacing the local database with a copy from another node: %s", error.message)
             set_files_aside(options.member.data)
@@ -91,7 +119,7 @@ def run_node(options: NodeOptions, announce: Announce) -> None:
             options = replace(options, clients=clients)
 
 
-def _run(options: NodeOptions, announce: Announce) -> None:
+def _run(options: NodeOptions, announce: Announce) -> bool:
     """Run it once."""
     ending = Ending()
     with ExitStack() as running:
@@ -109,8 +137,9 @@ def _run(options: NodeOptions, announce: Announce) -> None:
         if (tls := options.member.tls) is not None:
             files = {"node": tls.certificate, "node authority": tls.authority}
             member.data.replica.gateway.certificates["nodes"] = certificates_in(files)
-        duties = _take_up(member, sessions[0])
+        duties = _take_up(member, sessions[0], ending)
         running.callback(duties.close)
+        member.data.on_role = duties.notice_change
         told[0].know(member.data.replica, duties)
         processes = options.processes
         if options.group_program:
@@ -119,7 +148,10 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             running.callback(groups.close)
             processes = groups.processes
             member.data.replica.gateway.groups = groups
-            running.callback(Settling(member.data.database).close)
+            settling = Settling(member.data.database, groups)
+            running.callback(settling.close)
+            groups.on_loss = settling.hurry
+            duties.watchers.append(settling.hurry)
             running.callback(
                 ClusterArchiving(member.data.replica.gateway, groups, lambda: duties.state.texts).close
             )
@@ -129,11 +161,14 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             running.callback(Repeating("memory share", share.adjust, _MEMORY_S).close)
         if options.member.cluster is None:
             running.callback(lambda: member.data.database.gateway.close_tasks())
-            running.callback(Repeating("tasks", member.data.database.resume_tasks, _TASKS_S).close)
+            tasks = Repeating("tasks", member.data.database.resume_tasks, _TASKS_S)
+            running.callback(tasks.close)
+            duties.watchers.append(tasks.wake)  # Statements may be waiting at the fence of one.
             note = partial(duties.events.note, "balancing", options.member.name)
             running.callback(Balancer(member.data.database, note).close)
         else:
             archiving[0].know(member.data.replica.gateway)
+            serve_condition(member.links, member.data.replica.gateway)
             member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
             warm_up(member.data.database, allows_files=options.clients.allow_files)
 
@@ -154,9 +189,10 @@ def _run(options: NodeOptions, announce: Announce) -> None:
             serve_clients(member.data.database, options.clients, announce, begin, end)
     if ending.reason is not None:
         raise ending.reason
+    return ending.restarts
 
 
-def _take_up(member: ClusterMember, sessions: NodeSessions) -> Duties:
+def _take_up(member: ClusterMember, sessions: NodeSessions, ending: Ending) -> Duties:
     """Have the database know its cluster, and the node do its part in it."""
     coordination, replica = member.coordination, member.data.replica
     configuration = ClusterConfiguration(coordination.store)
@@ -177,6 +213,7 @@ def _take_up(member: ClusterMember, sessions: NodeSessions) -> Duties:
         duties,
         member.change_groups,
         sessions.open,
+        ending.restart,
     )
     SharedAlerts(member.links, replica.gateway.alerts, duties, cluster)
     duties.start()
@@ -197,11 +234,24 @@ def _groups(member: ClusterMember, options: NodeOptions, duties: Duties, spreadi
 
 
 class Ending:
-    """Ends the process in order when a part of it cannot go on. Any thread may call `fail`, at any time."""
+    """Ends the process in order if a part of it fails, or for a restart. Any thread may call `fail` and `restart`."""
 
     def __init__(self) -> None:
         self.reason: Error | None = None
         self._server: Server | None = None
+        self._is_restarting = False
+
+    @property
+    def restarts(self) -> bool:
+        """Whether the program is to run again. A signal that comes meanwhile ends it for good."""
+        return self._is_restarting and self._server is not None and not self._server.was_signaled
+
+    def restart(self) -> None:
+        """Stop as for SIGTERM, and then run the program again. Raises OperationalError (57P03)."""
+        if self._server is None or self._server.stop_asked.done():
+            raise OperationalError("the node is starting or stopping", sqlstate="57P03", retryable=True)
+        self._is_restarting = True
+        self._server.loop.call_soon_threadsafe(self._server.ask_to_stop)
 
     def fail(self, reason: Error) -> None:
         """Have the clients leave, and `run_node` deal with this."""

@@ -30,6 +30,6 @@ class RaftChannel:
             try:
                 receive(message)
             except Malformed as error:
-                log.warning("malformed Raft message from node %d: %s", sender, error)
+                log.warning("malformed Raft message from %s: %s", self._links.describe(sender), error)
 
         self._links.on_message(self._channel, take)

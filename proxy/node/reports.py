@@ -20,7 +20,10 @@ from .high_water import Mark, Marks, marks_of
 from .links.links import Links
 
 CHANNEL = 3
-INTERVAL_S = 0.2
+INTERVAL_S, IDLE_INTERVAL_S = 0.2, 0.5
+"""Reports are the only heartbeats between two nodes while their Raft logs are quiescent."""
+PROTOCOL_VERSION = 2
+"""What a node understands beyond the first release. 2: Quiesce."""
 _HISTORY_S = 600.0
 _BEHIND_S, _HANGS_S = 2.0, 10.0
 """Loads wait for a replica that is so far behind; one that is farther behind hangs, and holds nobody up."""
@@ -42,7 +45,8 @@ class Report:
     running: how many statements run there. is_full: whether it takes nothing for want of room on its disk. started_at:
     when it has opened its database, in seconds since 1970. duckdb: the version of its DuckDB. marks: how far its logs
     have come (`high_water.py`). has_leader: whether it hears a leader of the log, or is it; older versions do not say.
-    operations_version: the newest version of WAL operations that it can replay.
+    operations_version: the newest version of WAL operations that it can replay. protocol_version: its
+    `PROTOCOL_VERSION`. delay_s: the longest that its threads have lately had to wait for a processor.
     """
 
     name: str
@@ -62,6 +66,8 @@ class Report:
     marks: Marks = field(default_factory=dict[str, Mark])
     has_leader: bool = True
     operations_version: int = operations.VERSION
+    protocol_version: int = 1
+    delay_s: float = 0.0
 
 
 _FIELDS = tuple(one.name for one in fields(Report))
@@ -138,7 +144,7 @@ class Reports:
             marks = marks_of(told.get("marks", {}))
             report = Report(**{**known, "ailments": tuple(told["ailments"]), "marks": marks})
         except (ValueError, TypeError, KeyError, AttributeError) as error:
-            log.warning("invalid status report from node %d: %s", sender, error)
+            log.warning("invalid status report from %s: %s", self._links.describe(sender), error)
             return
         self._note(sender, report, ahead_s)
 

@@ -128,7 +128,7 @@ def _up(
     found = [node for node in found if node not in removed]
     groups = []
     if replicas is not None:
-        from .grouping import form_groups  # Late, since it takes long.
+        from .statements import form_groups  # Late, since it takes long.
 
         groups = form_groups(found, replicas, _STARTED_S)
     count = "1 node ready" if len(found) == 1 else f"{len(found)} nodes ready"
@@ -149,7 +149,8 @@ def _up(
 def _status(folder: Path) -> None:
     """Show the status of the nodes.
 
-    Lists the state, role and client addresses of each node.
+    Lists the state, role and client addresses of each node. A node is degraded while the process of one of its
+    replication groups is not running.
     """
     nodes = find_nodes(folder)
     roles = _roles(nodes)
@@ -160,7 +161,7 @@ def _status(folder: Path) -> None:
         rows.append(
             (
                 node.name,
-                "removed" if node.was_removed else state.value,
+                _state_of(node),
                 roles.get(node.name, "") if state is ProcessState.RUNNING else "",
                 str(node.process.id) if is_there and node.process is not None else "",
                 ",".join(settings.get("postgres", ())),
@@ -168,6 +169,28 @@ def _status(folder: Path) -> None:
             )
         )
     print_table(rows)
+
+
+def _state_of(node: LocalNode) -> str:
+    if node.was_removed:
+        return "removed"
+    return "degraded" if node.state is ProcessState.RUNNING and node.groups_down else node.state.value
+
+
+@cluster_command.command("restart")
+@_folder_option
+@_telling_errors
+def _restart(folder: Path) -> None:
+    """Restart all nodes one by one, without downtime.
+
+    Each node then runs the installed version of duckraft. On several machines, use the statement RESTART CLUSTER.
+    """
+    from .statements import restart_cluster  # Late, since it takes long.
+
+    nodes = [node for node in find_nodes(folder) if not node.was_removed]
+    order = restart_cluster(nodes, _STARTED_S)
+    wait_until_they_serve(nodes, _STARTED_S)
+    print(f"Restarted {', '.join(order)}")
 
 
 @cluster_command.command("start")
@@ -219,7 +242,7 @@ def _kill(name: str, folder: Path) -> None:
 def _pause(name: str, folder: Path) -> None:
     """Pause a node to simulate a hang.
 
-    The process is suspended (SIGSTOP) until the node is resumed.
+    Its processes are suspended (SIGSTOP) until the node is resumed.
     """
     _send_or_refuse(find_node(folder, name), signal.SIGSTOP)
 
@@ -269,8 +292,13 @@ def _removal_of(node: LocalNode) -> OperationalError:
 
 
 def _send(node: LocalNode, number: signal.Signals) -> bool:
-    """Send a signal to a node. False if it does not run."""
-    return node.process is not None and node.process.send(number)
+    """Send a signal to all processes of a node. False if it does not run."""
+    # A node that stops ends the others in order.
+    others = [] if number is signal.SIGTERM else node.group_processes
+    was_running = node.process is not None and node.process.send(number)
+    for process in others:
+        process.send(number)
+    return was_running
 
 
 def _send_or_refuse(node: LocalNode, number: signal.Signals) -> None:

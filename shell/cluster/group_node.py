@@ -1,6 +1,6 @@
 """`python -m duckraft.shell.cluster.group_node`: a node of a group, started by the node beside which it runs.
 
-Promises: it logs as that one does, under its own name.
+Promises: it logs as that one does, with the name of its group.
 Leaves to others: what it is, which it is told by a pipe (`duckraft.proxy.node.groups.child`).
 """
 
@@ -22,7 +22,8 @@ log = logging.getLogger("duckraft.groups")
 def main() -> int:
     """Run it until it is told to stop. Returns the exit code."""
     name, options = take_options()
-    log_to_standard_error(LogLines(name))
+    group, _, node = name.rpartition("/")
+    log_to_standard_error(LogLines(node, group))
     try:
         run_node(options, lambda *_: None)
     except Error as error:

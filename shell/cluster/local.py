@@ -27,7 +27,8 @@ from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage.directory import file_error
 from duckraft.proxy.address import Address
-from duckraft.proxy.node.directory import is_of_member, make_directory, was_removed
+from duckraft.proxy.node.directory import GROUPS_NAME, is_of_member, make_directory, was_removed
+from duckraft.proxy.node.groups.fork_server import SERVER_NAME
 from duckraft.proxy.node.ports import free_ports
 from duckraft.proxy.node.secret import SECRET_NAME, make_secret
 
@@ -108,6 +109,18 @@ class LocalNode:
     def state(self) -> ProcessState:
         """Whether it runs."""
         return ProcessState.STOPPED if self.process is None else self.process.state
+
+    @property
+    def group_processes(self) -> list[Process]:
+        """Those that it runs for its replication groups."""
+        return [] if self.process is None else self.process.children(but=SERVER_NAME)
+
+    @property
+    def groups_down(self) -> int:
+        """How many of the groups whose files it has lack a running process."""
+        data = self.settings.get("data")
+        kept = 0 if data is None else len(list(Path(data, GROUPS_NAME).glob("*")))
+        return max(0, kept - sum(one.state is ProcessState.RUNNING for one in self.group_processes))
 
     @property
     def was_removed(self) -> bool:

@@ -28,11 +28,11 @@ _NO_EXTRA = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", 
 
 
 class LogLines(logging.Formatter):
-    """Writes the lines of one node."""
+    """Writes the lines of one node. group: in the process of a replication group, its name."""
 
-    def __init__(self, node: str) -> None:
+    def __init__(self, node: str, group: str = "") -> None:
         super().__init__()
-        self._node = node
+        self._source = {"node": node, "group": group} if group else {"node": node}
 
     def format(self, record: logging.LogRecord) -> str:
         """The line for a record, without its end."""
@@ -40,7 +40,7 @@ class LogLines(logging.Formatter):
         fields = {
             "time": f"{moment}.{int(record.msecs):03}Z",
             "level": record.levelname.lower(),
-            "node": self._node,
+            **self._source,
             "logger": record.name,
             "event": record.getMessage(),
         }

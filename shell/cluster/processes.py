@@ -11,6 +11,7 @@ import os
 import signal
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from enum import Enum
 from pathlib import Path
 
@@ -45,6 +46,18 @@ class Process:
         if fields is None or int(fields[_STARTED]) != self.started or fields[_STATE] in ("Z", "X"):
             return ProcessState.STOPPED
         return ProcessState.PAUSED if fields[_STATE] in ("T", "t") else ProcessState.RUNNING
+
+    def children(self, but: str) -> list[Process]:
+        """Those that it has started and that have not ended, except any of this name."""
+        found = []
+        for task in Path(f"/proc/{self.id}/task").glob("*") if self.state is not ProcessState.STOPPED else ():
+            with suppress(OSError):  # The thread has ended.
+                found += [
+                    Process(id_, int(fields[_STARTED]))
+                    for id_ in map(int, (task / "children").read_text().split())
+                    if (fields := _fields(id_)) and Path(f"/proc/{id_}/comm").read_text().strip() != but
+                ]
+        return [one for one in found if one.state is not ProcessState.STOPPED]
 
     def send(self, number: signal.Signals) -> bool:
         """Send a signal. False if the process has ended."""

@@ -7,7 +7,9 @@ Leaves to others: the node (`duckraft.proxy.node.process`), its settings (`confi
 from __future__ import annotations
 
 import logging
+import os
 import sys
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -45,19 +47,38 @@ def _start(config: Path | None, **given: Any) -> int:
         return exit_codes.USAGE
     log_to_standard_error(LogLines(chosen.member.name))
     with no_garbage_collection():
-        from duckraft.proxy.node.process import run_node  # Late, since it takes long.
+        os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # NumPy would start a thread for each core.
+        from duckraft.proxy.node.groups.fork_server import ForkServer  # Late, since they take long.
+        from duckraft.proxy.node.process import preload, run_node
 
         from ..serve import announce
+        from . import group_node
 
+        preload()
     try:
-        run_node(replace(chosen, group_program=GROUP_PROGRAM), announce)
+        with ExitStack() as running:
+            forks = None
+            with suppress(OSError):
+                forks = running.enter_context(closing(ForkServer(group_node.main)))
+            restarts = run_node(replace(chosen, group_program=GROUP_PROGRAM, forks=forks), announce)
     except Error as error:
         log.critical(
             "cannot run: %s", error.message, extra={"sqlstate": error.sqlstate, "hint": error.hint or ""}
         )
         return exit_codes.NO_DATABASE
     log.info("stopped")
+    if restarts:
+        _run_again()
     return exit_codes.FINE
+
+
+def _run_again() -> None:
+    """Replace this process with the program that is installed now. It keeps its id, for whoever supervises it."""
+    sys.stdout.flush()
+    # The script names its interpreter, which is another one if a link to the installation was changed.
+    is_script = sys.orig_argv[1:2] == sys.argv[:1] and os.access(sys.argv[0], os.X_OK)
+    command = sys.argv if is_script else [sys.executable, *sys.orig_argv[1:]]
+    os.execv(command[0], command)
 
 
 start_command = click.Command(

@@ -25,6 +25,7 @@ from . import (
     memory,
     nodes,
     oltp,
+    operations,
     options,
     output,
     overhead,
@@ -65,6 +66,7 @@ def main() -> None:
 
 main.add_command(analytics.tpcds)
 main.add_command(oltp.oltp)
+main.add_command(operations.operations)
 main.add_command(upgrade.upgrade)
 main.add_command(analytics.dashboard)
 

@@ -52,7 +52,7 @@ def run(megabytes: int, clients: int, *, tls: bool, failure_timeout: str | None 
     has so much else to do that a node may not run for a while.
     """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-flood-"))
-    with Cluster(folder, program=_encrypted(folder) if tls else node) as cluster:
+    with Cluster(folder, program=encrypted(folder) if tls else node) as cluster:
         primary = cluster.primary()
         if failure_timeout is not None:
             primary.ask(f"SET CLUSTER failure_timeout = '{failure_timeout}'")
@@ -95,7 +95,7 @@ def run(megabytes: int, clients: int, *, tls: bool, failure_timeout: str | None 
     return is_right
 
 
-def _encrypted(folder: Path) -> Program:
+def encrypted(folder: Path) -> Program:
     """Nodes that speak TLS with each other."""
     certificate, key = make_certificate(folder)
     options = {"certificate": certificate, "key": key, "ca": certificate}

@@ -19,6 +19,13 @@ def children(process_id: int) -> list[int]:
     return found
 
 
+def name_of(process_id: int) -> str:
+    """What `ps` calls a process; empty if it has ended."""
+    with suppress(OSError):
+        return Path(f"/proc/{process_id}/comm").read_text().strip()
+    return ""
+
+
 def opened(process_id: int) -> Iterator[str]:
     """The paths of a process's files, and the names of its sockets."""
     with suppress(OSError):  # It has ended.

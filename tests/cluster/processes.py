@@ -28,10 +28,11 @@ from duckraft.engine.coordination.groups import node_of_member
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 from duckraft.proxy.client import connect_remote
+from duckraft.proxy.node.groups.fork_server import SERVER_NAME
 from duckraft.proxy.node.links.frames import HEADER_BYTES
 from duckraft.proxy.node.ports import free_ports
 
-from .children import children
+from .children import children, name_of
 from .disks import SIZE, Disk
 from .links import CLIENT, Links
 
@@ -128,6 +129,8 @@ class Node:
         command = [sys.executable, "-m", "duckraft.shell", *program(place)]
         self._command = command if disk is None else disk.inside(command)
         self._process: subprocess.Popen[bytes] | None = None
+        self.environment: dict[str, str] = {}
+        """Beside that of this process."""
 
     @property
     def name(self) -> str:
@@ -139,16 +142,21 @@ class Node:
         """None while it does not run."""
         return None if self._process is None else self._process.pid
 
+    @property
+    def has_ended(self) -> bool:
+        """Whether its process has, by itself."""
+        return self._running().poll() is not None
+
     def group_processes(self) -> list[int]:
         """Those that it runs for its groups."""
         process = self.process_id
-        return [] if process is None else children(process)
+        return [] if process is None else [one for one in children(process) if name_of(one) != SERVER_NAME]
 
     def start(self) -> None:
         """Begin a life. It may take a while until the node answers."""
         assert self._process is None, f"{self.name} runs"
         with self.place.log.open("ab") as log:
-            environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+            environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **self.environment}
             # Else each life of each process would begin by compiling all of the program.
             environment.pop("PYTHONDONTWRITEBYTECODE", None)
             self._process = subprocess.Popen(

@@ -15,6 +15,7 @@ from ..replication import Replication
 _GROUP = "Cluster"
 _NO_CLUSTER = "55000"
 _PRIMARY = (Column("primary_node", "VARCHAR"),)
+_RESTARTED = (Column("node", "VARCHAR"),)
 _CHECKS = (
     Column("node", "VARCHAR"),
     Column("result", "VARCHAR"),
@@ -58,6 +59,11 @@ def _drain(call: Call) -> Result:
 def _resume(call: Call) -> Result:
     Failover(call.gateway).resume(_node(call))
     return Result((), "RESUME")
+
+
+def _restart(call: Call) -> Result:
+    order = Failover(call.gateway).restart(_node(call) if "node" in call.arguments.names else None)
+    return rows_result(_RESTARTED, [(node,) for node in order], "RESTART")
 
 
 def _remove(call: Call) -> Result:
@@ -172,6 +178,17 @@ COMMANDS = (
         Right.OPERATE,
         _resume,
         refused=_NO_CLUSTER,
+    ),
+    Command(
+        "RESTART {CLUSTER | NODE node}",
+        "Restart nodes one by one with the installed version, each when all replicas have caught up. The client's "
+        "node restarts last, after the statement has returned.",
+        "RESTART CLUSTER",
+        _GROUP,
+        Right.OPERATE,
+        _restart,
+        refused=_NO_CLUSTER,
+        columns=_RESTARTED,
     ),
     Command(
         "REMOVE NODE node",

@@ -81,7 +81,10 @@ class Preparing:
             is_large = any(writer.is_large for writer in changed)
             by_reference = is_large and own.shared.wal is not None and registry.may_log_once()
             numbers = head.shards if by_reference else (head.home,)
-            with registry.tables_on(numbers) as lacking, own.changing("PREPARE TRANSACTION") as keeping:
+            with (
+                registry.tables_on(numbers) as lacking,
+                own.changing("PREPARE TRANSACTION", waits=False) as keeping,
+            ):
                 keeping.is_counted = False
                 keeping.modes = {*head.modes, stored.ON_MOST_NODES}
                 if by_reference:
@@ -137,7 +140,7 @@ class Preparing:
     def _end(self, prepared: Prepared, head: Head, *, commits: bool) -> None:
         own = self._transactions
         registry = own.shared.prepared
-        with self._pinned(head) as pinned, own.changing("") as ending:
+        with self._pinned(head) as pinned, own.changing("", waits=False) as ending:
             ending.on_committed = partial(registry.end, prepared)
             ending.modes = {*head.modes, stored.ON_MOST_NODES}
             ending.is_counted = commits

@@ -399,15 +399,15 @@ class SessionTransactions:
             self.shared.roll_back(transaction)
 
     @contextmanager
-    def changing(self, statement: str) -> Iterator[Transaction]:
+    def changing(self, statement: str, *, waits: bool = True) -> Iterator[Transaction]:
         """The transaction in which a statement changes data: the session's or, if it has begun none, one that commits
-        when the block ends well and is undone when it raises."""
+        when the block ends well and is undone when it raises. waits: as in `Transactions.begin`."""
         if self.current is not None:
             yield self.current
             return
         interruption.go_on()
         transaction = self.current = self.shared.begin(
-            self.session, read_only=self.default_read_only, implicit=True, statement=statement
+            self.session, read_only=self.default_read_only, implicit=True, statement=statement, waits=waits
         )
         try:
             yield transaction

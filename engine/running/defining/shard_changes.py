@@ -22,6 +22,7 @@ from ...gateway.gateway import Gateway
 from ...shards.definitions import last_change, note_change
 from ...storage.operations import Operation
 from ...storage.settings import Settings, deviating, for_tables, give_back, in_force
+from ...testing import crashpoints
 from ...transactions.expression_indexes import makes_index
 from ...transactions.writer import ShardWriter
 from .filled import FilledColumn, filled_again
@@ -60,6 +61,7 @@ def change_shards(
             )
             noted = replace(after, pending=PendingChange(number, texts_by_shard))
             gateway.catalogs.note(noted)
+            crashpoints.reach("ddl-noted")
     except Error as error:
         for writer in writers.values():
             with suppress(Error):
@@ -72,6 +74,7 @@ def change_shards(
             with suppress(Error):
                 gateway.catalogs.publish(gateway.sequences.with_reserved(noted))
         raise
+    crashpoints.reach("ddl-applied")
     gateway.catalogs.conclude(gateway.sequences.with_reserved(after))
 
 

@@ -130,9 +130,10 @@ def _write(
         raise refusal("this write to a distributed table must run on the primary")
     if transactions.current is None and _needs_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
+    found = schema_changes.settled(context, list(footprint.distributed))  # Finishing a change takes the lock.
     if transactions.explicit is not None and is_primary(context):
         transactions.lock_catalog()  # DDL waits for the transaction, as on one server.
-    found = schema_changes.settled(context, list(footprint.distributed))
+        found = schema_changes.settled(context, found)
     if context.gateway.catalog.version != transactions.definitions.admitted_version:
         raise MovedError  # The footprint may be another one by now.
     sessions.planned.add(found, writes=True)
@@ -223,7 +224,6 @@ def _after_loss(error: Error, *, may_have_committed: bool) -> Error:
         return unknown_outcome(error, "40003")
     return SerializationError(
         "transaction aborted: lost the connection to a replication group",
-        detail=error.message,
         hint="Nothing was committed. Retry the transaction.",
     )
 

@@ -211,13 +211,17 @@ def _run_on_primary(
     elif statement.kind is StatementKind.TRANSACTION:
         _check_read_locks(context, cluster, statement)
     try:
-        return run_here(context, statement, parameters)
+        result = run_here(context, statement, parameters)
     except OperationalError as error:
         if not is_alone or cluster.is_primary or error.sqlstate not in _UNDONE or not error.outcome_known:
             raise
         # Another has become the primary meanwhile: there the statement begins anew.
         interruption.renew()
         raise refusal("this node is no longer the primary", detail=error.message) from None
+    if is_alone and result.tag == "BEGIN" and context.client.node and not cluster.is_primary:
+        context.connections.transactions.roll_back()  # It has waited out a planned failover.
+        raise refusal("this node is no longer the primary")
+    return result
 
 
 def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) -> None:

@@ -23,22 +23,34 @@ from multiprocessing.connection import Connection
 from duckraft.engine.threads import start_thread
 
 from ..options import NodeOptions
+from ..repeating import until
+from .fork_server import Forked, ForkServer
 
 _LEAVE_S = 10.0
 """For what a node does when it stops, beside waiting for what runs."""
 
 
 class Child:
-    """The process, from its start. program: the command that runs it. name: for its logs. processes: as in `tell`."""
+    """The process, from its start. name: for its logs. processes: as in `tell`.
 
-    def __init__(self, program: Sequence[str], name: str, options: NodeOptions, processes: int) -> None:
+    program: the command that runs it, unless `forks` can.
+    """
+
+    def __init__(
+        self,
+        program: Sequence[str],
+        name: str,
+        options: NodeOptions,
+        processes: int,
+        forks: ForkServer | None = None,
+    ) -> None:
         # A process group of its own: Ctrl-C is meant for the node that has started it, which ends it in order. In a
         # session of its own, Linux would give it as much of a busy machine as all the rest of the node's session.
         theirs, self._pipe = Pipe(duplex=False)
         with theirs:
-            self._process = subprocess.Popen(
-                program, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, process_group=0
-            )
+            self._process: Forked | subprocess.Popen[bytes] = (
+                forks and forks.start(theirs.fileno())
+            ) or subprocess.Popen(program, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, process_group=0)
         self._told = (options.member.join, processes)
         self._send((name, options, processes))
 
@@ -58,10 +70,8 @@ class Child:
 
     def wait(self, drain_s: float) -> None:
         """Return when it has ended, which it must. drain_s: for the statements that run."""
-        try:
-            self._process.wait(drain_s + _LEAVE_S)
-        except subprocess.TimeoutExpired:
-            self._process.kill()
+        if not until(lambda: self.exit_code() is not None, drain_s + _LEAVE_S):
+            self._process.send_signal(signal.SIGKILL)
             self._process.wait()
 
     def _send(self, told: object) -> None:

@@ -49,6 +49,11 @@ class GroupNode:
         self._pause_s = 0.0
         self._has_told_loss = False
 
+    @property
+    def is_running(self) -> bool:
+        """Whether it had a process at the last look."""
+        return self._child is not None
+
     def look(self, group: Group, processes: int) -> None:
         """Start the process if it does not run. Raises errors.Error.
 
@@ -68,7 +73,9 @@ class GroupNode:
         self._started_s = time.monotonic()
         name = f"{group.name}/{self._me.name}"
         try:
-            self._child = Child(self._options.group_program, name, self._options_for(group), processes)
+            self._child = Child(
+                self._options.group_program, name, self._options_for(group), processes, self._options.forks
+            )
         except (Error, OSError) as error:
             self._failed(group, f"could not start: {error}")
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from duckraft.engine.coordination.groups import (
@@ -20,7 +21,7 @@ from duckraft.engine.coordination.groups import (
     node_of_member,
 )
 from duckraft.engine.coordination.kept_mirror import KeptMirror
-from duckraft.engine.errors import OperationalError
+from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.services.access_control import EMBEDDED
 from duckraft.engine.services.groups import GroupSession, GroupState
 from duckraft.engine.services.sessions import Client
@@ -29,12 +30,14 @@ from duckraft.engine.storage import interruption
 from ..links.identity import Credentials, NodeIdentity
 from ..options import NodeOptions
 from ..repeating import Repeating
+from .condition import Condition, ask_condition
 from .guest import Guest
 from .supervisor import Supervisor
 from .upkeep import Home, Upkeep
 
 _STEP_S = 0.05
-_LOOK_S = 0.25
+_LOOK_S = 0.3
+_CONDITION_S = 3.0
 _ANSWER_S = 1.0
 """How long a node may take to answer before another one is asked who the primary is."""
 _LOST_S, _SILENT_S = 10.0, 5.0
@@ -67,6 +70,10 @@ class NodeGroups:
         """Since when a group has had no primary, by its id."""
         self._lock = threading.Lock()
         self._is_closed = False
+        self._untroubled = (False, 0.0)
+        """What `are_untroubled` has found, and until when that serves."""
+        self.on_loss: Callable[[], None] = lambda: None
+        """Called when the link to a process of a group fails."""
         self._known = records.read(serializable=True)
         self._supervisor = Supervisor(me, options, records, self._known)
         self._looking = Repeating("groups' primaries", self._look, _LOOK_S)
@@ -97,6 +104,25 @@ class NodeGroups:
     def states(self) -> Sequence[GroupState]:
         """How they are, by name, as their nodes tell."""
         return [self._state(group) for group in self._known.groups]
+
+    def are_untroubled(self) -> bool:
+        """As `Groups.are_untroubled`."""
+        if time.monotonic() > self._untroubled[1]:
+            self._untroubled = (
+                all(map(self._is_untroubled, self._known.groups)),
+                time.monotonic() + _CONDITION_S,
+            )
+        return self._untroubled[0]
+
+    def _is_untroubled(self, group: Group) -> bool:
+        with suppress(Error):
+            guest = self._guest(group)
+            return group.is_founded and ask_condition(guest).is_untroubled and guest.is_complete()
+        return False
+
+    def condition(self, group: str) -> Condition:
+        """As its primary tells. Raises errors.Error."""
+        return ask_condition(self._guest(self._find(group)))
 
     def release(self, group: str, nodes: Collection[str]) -> None:
         """Have nodes leave a group. Raises errors.Error."""
@@ -162,7 +188,7 @@ class NodeGroups:
             if group.id not in self._guests:
                 # What the caller has may be older than the addresses that `_take` has told the others.
                 latest = next((one for one in self._known.groups if one.id == group.id), group)
-                self._guests[group.id] = Guest(self._me, self._credentials, latest)
+                self._guests[group.id] = Guest(self._me, self._credentials, latest, lambda: self.on_loss())
             return self._guests[group.id]
 
     def guests(self) -> Sequence[Guest]:
@@ -178,6 +204,7 @@ class NodeGroups:
     def _take(self, known: KnownGroups) -> None:
         """Other groups are noted, or others of their addresses."""
         self._known = self._supervisor.known = known
+        self._supervisor.wake()
         by_id = {group.id: group for group in known.groups}
         with self._lock:
             gone = [self._guests.pop(id_) for id_ in self._guests.keys() - by_id.keys()]

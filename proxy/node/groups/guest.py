@@ -1,7 +1,7 @@
 """This node as a guest in the cluster of a group: it has sessions there, and is no member.
 
 Promises: a session for changes is at the primary, or where that was a moment ago. What there is to know of
-the group is asked for when somebody needs it; a guest whom nobody needs costs nothing but its pings.
+the group is asked for when somebody needs it; a guest whom nobody needs sends nothing.
 Leaves to others: which groups there are (`groups.py`), the sessions themselves (`sessions.py`).
 """
 
@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import closing
 
-from duckraft.engine.coordination.groups import Group
+from duckraft.engine.coordination.groups import Group, node_of_member
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.services.sessions import Client
 from duckraft.engine.types import Row, quote_identifier
@@ -26,8 +26,10 @@ _GUESTS = 1 << 30
 """Their numbers are higher than those of all members."""
 _ASK_S, _RUN_S = 0.5, 1.0
 _LAST = 2
-_SILENT_S = 0.7
-"""Nodes are pinged three times a second."""
+_SILENT_S = 1.25
+"""Quiet nodes are pinged at least once a second."""
+_NEEDED_S = 10.0
+"""For so long after its last use, a guest without sessions goes on pinging."""
 _KNOWN_S = 0.2
 """For so long a primary is taken for granted."""
 _HEARD_S = 5.0
@@ -37,15 +39,22 @@ _HEARD_S = 5.0
 class Guest:
     """Until `close`. Any thread may call its methods.
 
-    me: who this node is in its own cluster. group: whose addresses may change.
+    me: who this node is in its own cluster. group: whose addresses may change. on_loss: as in `Links`.
     """
 
-    def __init__(self, me: NodeIdentity, credentials: Credentials, group: Group) -> None:
+    def __init__(
+        self,
+        me: NodeIdentity,
+        credentials: Credentials,
+        group: Group,
+        on_loss: Callable[[], None] = lambda: None,
+    ) -> None:
         # A number is one node's for good, while another may get its name.
         itself = NodeIdentity(group.id, _GUESTS + me.number, f"guest {me.number}", me.id)
         self.group = group
         """As it was noted last."""
-        self._links = Links(itself, credentials, cluster=f'the group "{group.name}"')
+        self._links = Links(itself, credentials, cluster=f'the group "{group.name}"', shown=node_of_member)
+        self._links.on_loss = on_loss
         self._sessions = NodeSessions(self._links)
         self._asking = threading.Lock()
         self._known: dict[str, Standing] = {}
@@ -53,6 +62,7 @@ class Guest:
         self._primary: Standing | None = None
         self._known_until_s = 0.0
         self._heard_until_s = 0.0
+        self._needed_s = time.monotonic()
 
     def close(self) -> None:
         """End all sessions there. Closing twice is fine."""
@@ -72,6 +82,7 @@ class Guest:
 
     def open_at(self, member: Standing, client: Client, timeout_s: float) -> NodeSession | None:
         """A session at a member; None if it cannot be reached."""
+        self._need()
         try:
             session = self._sessions.open_as_its_own(member.number, client, timeout_s)
         except OperationalError:
@@ -88,6 +99,15 @@ class Guest:
                 self._heard_until_s = time.monotonic() + _HEARD_S
         found = (one for one in self._known.values() if one.is_present and not self._is_silent(one))
         return sorted(found, key=lambda one: not one.is_primary)
+
+    def is_complete(self) -> bool:
+        """Whether each node of the group has a member that votes. It asks only if that was not so last."""
+        if not self._has_all(self._known.values()):
+            self.standing()
+        return self._has_all(self._known.values())
+
+    def _has_all(self, members: Iterable[Standing]) -> bool:
+        return {node_of_member(one.name) for one in members if one.is_present}.issuperset(self.group.nodes)
 
     def execute(self, *statements: str) -> list[Row]:
         """Run statements at the primary, as who may do everything: the rows of the last. Raises errors.Error."""
@@ -130,6 +150,7 @@ class Guest:
 
     def standing(self) -> Sequence[Standing]:
         """The members of the group's cluster, as the first tells that knows a primary; else as any does."""
+        self._need()
         told: Sequence[Standing] = ()
         for address in sorted(self.group.addresses.values(), key=self._turn):
             if told and self._turn(address) == _LAST:
@@ -164,17 +185,19 @@ class Guest:
 
     def look(self) -> None:
         """End the sessions at a node that is silent, once another one is the primary: nobody need wait for it."""
-        silent = [
-            one
-            for one in self._known.values()
-            if self._sessions.has_some(one.number) and self._is_silent(one)
-        ]
+        used = [one for one in self._known.values() if self._sessions.has_some(one.number)]
+        self._links.watch(bool(used) or time.monotonic() < self._needed_s + _NEEDED_S)
+        silent = list(filter(self._is_silent, used))
         if not silent:
             return
         self.standing()
         for one in silent:
             if self._primary is not None and self._primary.number != one.number:
                 self._sessions.give_up(one.number)
+
+    def _need(self) -> None:
+        self._needed_s = time.monotonic()
+        self._links.watch(True)
 
     def _is_silent(self, node: Standing) -> bool:
         heard_s = self._links.last_heard_s(node.number)

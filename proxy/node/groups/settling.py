@@ -7,6 +7,7 @@ Leaves to others: what their outcome is (`duckraft.engine.running.distributed`).
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import partial
@@ -21,20 +22,25 @@ from duckraft.engine.running.distributed.transactions.deadlocks import end_deadl
 from duckraft.engine.running.distributed.transactions.two_phase_commit import forget_decisions, settle_group
 
 from ..repeating import Repeating
+from .condition import condition_of
+from .groups import NodeGroups
 
 INTERVAL_S = 5.0
 DEADLOCKS_S = 1.0
-_OTHERS_EVERY, _FORGETS_EVERY = 4, 12
-"""Of so many looks."""
+_OTHERS_S, _FORGETS_S = 20.0, 60.0
+_EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
+"""After a failure, the primary looks so often for so long: writers may be waiting."""
 
 
 class Settling:
     """For one node, until `close`."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, groups: NodeGroups) -> None:
+        self._groups = groups
         self._session = database.session()
         self._session.is_counted = False
-        self._count = 0
+        self._eager_until_s = 0.0
+        self._looked_s = self._forgot_s = time.monotonic()
         self._decisions: Mapping[str, Collection[str]] = {}
         self._repeating = Repeating("groups' prepared transactions", self._look, INTERVAL_S)
         self._waiting = database.session()
@@ -42,6 +48,11 @@ class Settling:
         self._deadlocks = Repeating(
             "groups' deadlocks", partial(end_deadlocks, self._waiting.context), DEADLOCKS_S
         )
+
+    def hurry(self) -> None:
+        """A process may have failed, or this node has become the primary. Returns at once."""
+        self._eager_until_s = time.monotonic() + _EAGER_S
+        self._repeating.wake()
 
     def close(self) -> None:
         """End it. Closing twice is fine."""
@@ -51,18 +62,20 @@ class Settling:
         self._waiting.close()
 
     def _look(self) -> None:
-        context = self._session.context
-        self._count += 1
-        if self._count % _OTHERS_EVERY and not is_primary(context):
+        context, now_s = self._session.context, time.monotonic()
+        is_eager = is_primary(context) and now_s < self._eager_until_s
+        self._repeating.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
+        if now_s < self._looked_s + _OTHERS_S and not is_primary(context):
             return
+        self._looked_s, groups = now_s, groups_of(context)
+        for group in [HOME, *groups] if groups else ():
+            with suppress(Error):  # It has no primary now, or somebody else does it.
+                found = condition_of(context.gateway) if group == HOME else self._groups.condition(group)
+                if found.has_prepared:
+                    settle_group(sessions_of(context), group, orphans=found.orphans)
         with suppress(Error):  # A group that it needs has no primary now.
             finish(context)
-        groups = groups_of(context)
-        # Only the primary knows of some.
-        has_prepared = bool(groups and context.gateway.transactions.prepared.names)
-        for group in [HOME, *groups] if has_prepared else groups:
-            with suppress(Error):  # It has no primary now, or somebody else does it.
-                settle_group(sessions_of(context), group)
-        if groups and not self._count % _FORGETS_EVERY:
+        if groups and now_s > self._forgot_s + _FORGETS_S and is_primary(context):
+            self._forgot_s = now_s
             with suppress(Error):
                 self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)

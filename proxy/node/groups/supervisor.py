@@ -22,7 +22,7 @@ from ..options import NodeOptions
 from ..repeating import Repeating
 from .group_node import GroupNode
 
-_LOOK_S = 0.2
+_LOOK_S, _STEADY_LOOK_S = 0.2, 1.0
 
 log = logging.getLogger("duckraft.groups")
 
@@ -44,6 +44,10 @@ class Supervisor:
     def processes(self) -> int:
         """How many this node has, with its own."""
         return 1 + len(self._processes)
+
+    def wake(self) -> None:
+        """Act on `known` now."""
+        self._repeating.wake()
 
     def close(self) -> None:
         """Stop the processes in order. Closing twice is fine."""
@@ -68,6 +72,8 @@ class Supervisor:
                 self._processes[group.id] = GroupNode(self._me, self._options, self._records, folder)
             with suppress(StoreUnavailableError):  # The others may need nothing of it.
                 self._processes[group.id].look(group, 1 + len(mine))
+        is_steady = all(group.is_founded and self._processes[id_].is_running for id_, group in mine.items())
+        self._repeating.interval_s = _STEADY_LOOK_S if is_steady else _LOOK_S
 
     def _stop(self, ids: list[str]) -> None:
         """End these processes, all at a time."""

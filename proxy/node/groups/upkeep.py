@@ -29,7 +29,7 @@ _PART_S = 30.0
 """How often it is looked at where the primaries are."""
 _CALM_LOOKS = 4
 """With balancing, rows follow new groups at once. Nodes that join together should be there first: six form two
-groups of three, but four form four."""
+separate groups of three, but four form two that overlap."""
 _OF_HOME = frozenset(
     {
         *("alert_webhook", "cluster_name", "replicas"),

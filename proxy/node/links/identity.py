@@ -81,6 +81,11 @@ class Acquaintances:
         if node.number != JOINING and node.number not in self._gone:
             self._known[node.number] = node
 
+    def name_of(self, number: int) -> str | None:
+        """The name of a node that is remembered."""
+        known = self._known.get(number)
+        return None if known is None else known.name
+
     def forget(self, number: int) -> None:
         """The node has left the cluster: its name may be another's now, also if it connects once more."""
         self._gone.add(number)

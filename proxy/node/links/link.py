@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
+from collections.abc import Callable
 from contextlib import suppress
 
 from duckraft.engine.errors import Error
@@ -31,7 +32,7 @@ log = logging.getLogger("duckraft.node")
 class Link:
     """Sends to one node. waiting_bytes_max: of messages that wait on each of the two connections.
 
-    cluster: what the logs call the other node's, if it is not this one's.
+    describe: gives what the logs call the other node. on_loss: called when `failure` changes to a reason.
     """
 
     def __init__(
@@ -41,13 +42,16 @@ class Link:
         connector: Connector,
         contact: Contact,
         waiting_bytes_max: int,
-        cluster: str = "",
+        *,
+        describe: Callable[[], str],
+        on_loss: Callable[[], None],
     ) -> None:
         self.number = number
         self.address = address
         self.failure: str | None = None
         """Why there is no connection; None if there is one, or was no attempt."""
-        self._whose = f"node {number} of {cluster}" if cluster else f"node {number}"
+        self._describe = describe
+        self._on_loss = on_loss
         self._contact = contact
         self._connector = connector
         self._waiting_bytes_max = waiting_bytes_max
@@ -117,7 +121,7 @@ class Link:
 
     def _connected(self) -> None:
         self.failure = None
-        log.info("connected to %s at %s", self._whose, self.address)
+        log.info("connected to %s at %s", self._describe(), self.address)
 
     def _wire_lost(self, reason: str) -> None:
         if not self._lost.done():
@@ -126,7 +130,8 @@ class Link:
     def _failed(self, why: str) -> None:
         if why != self.failure:
             self.failure = why
-            log.warning("no connection to %s: %s", self._whose, why)
+            log.warning("no connection to %s: %s", self._describe(), why)
+            self._on_loss()
 
 
 def _ignore(_channel: int, _payload: bytes) -> None:

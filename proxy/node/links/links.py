@@ -54,7 +54,7 @@ WAITING_BYTES_MAX = 128 << 20
 CONNECT_S = 5.0
 """Whoever has not answered a dialer for so long is gone, however long an answer may take."""
 _HANDSHAKE_TIMEOUT_S = 5.0
-_TICK, _QUIET = 1 / 20, 1 / 12
+_TICK, _QUIET = 1 / 10, 1 / 5
 """As parts of `silence_s`: how often it is looked who says nothing, and after how long that one is pinged. Members
 report more often than that (`reports.py`)."""
 _ASLEEP = 1 / 3
@@ -106,7 +106,8 @@ class Links:
     """Takes part from the moment it is made, until `close`.
 
     waiting_bytes_max: of messages to one node that wait for the network; more are dropped, but a single one never is.
-    cluster: what the logs call that of the others, where this node is a guest.
+    cluster: what the logs call that of the others, where this node is a guest. shown: makes of the name by which a
+    node greets the one that people know. on_loss: called in the event loop when a link fails.
     """
 
     def __init__(
@@ -117,7 +118,10 @@ class Links:
         silence_s: float = SILENCE_S,
         waiting_bytes_max: int = WAITING_BYTES_MAX,
         cluster: str = "",
+        shown: Callable[[str], str] = str,
     ) -> None:
+        self.shown = shown
+        self.on_loss: Callable[[], None] = lambda: None
         self._cluster = cluster
         self._credentials = credentials
         self._connector = Connector(me, credentials)
@@ -132,7 +136,8 @@ class Links:
         """Held while something is given to the event loop or that ends, so that nobody waits for an answer in vain."""
         self._awake_at = self._ticked_at = time.monotonic()
         self._loop = uvloop.new_event_loop()
-        self._loop.call_soon(self._tick)
+        self._is_watching = True
+        self._ticking: asyncio.Handle = self._loop.call_soon(self._tick)
         self._thread = start_thread(self._run, name=f"duckraft-links-{me.number}", daemon=True)
 
     @property
@@ -177,7 +182,9 @@ class Links:
             node = self._neighbour(number)
             if node.link is None:
                 node.link = Link(
-                    *(number, place, self._connector, node.contact, self._waiting_bytes_max, self._cluster)
+                    *(number, place, self._connector, node.contact, self._waiting_bytes_max),
+                    describe=partial(self.describe, number),
+                    on_loss=lambda: self.on_loss(),
                 )
                 node.keeping = self._start(node.link.keep())
             else:
@@ -214,12 +221,35 @@ class Links:
     def last_heard_s(self, number: int) -> float | None:
         """When anything came from a node, by `time.monotonic`; None if nothing ever did. Quiet ones are pinged."""
         node = self._neighbours.get(number)
+        if node is not None and not self._is_watching and node.link is not None and node.link.is_connected:
+            return time.monotonic()
         return None if node is None else node.contact.heard_at
+
+    def watch(self, is_watching: bool) -> None:
+        """Whether to ping quiet nodes, as at first. While not, a node counts as heard as long as it is connected."""
+        with self._lock:
+            if self._closed or is_watching == self._is_watching:
+                return
+            for number, node in list(self._neighbours.items()):
+                node.contact.heard_at = self.last_heard_s(number)
+            self._is_watching = is_watching
+            self._loop.call_soon_threadsafe(self._tick)
 
     def is_lost(self, number: int) -> bool:
         """Whether the connection to a node has ended or was refused, and there is no new one."""
         node = self._neighbours.get(number)
         return node is not None and node.link is not None and node.link.failure is not None
+
+    def describe(self, number: int) -> str:
+        """A node for the log: by its name, or by its address until it has greeted."""
+        node, name = self._neighbours.get(number), self._connector.acquaintances.name_of(number)
+        if name is not None:
+            text = f"node {self.shown(name)}"
+        else:
+            text = (
+                "an unknown node" if node is None or node.link is None else f"the node at {node.link.address}"
+            )
+        return f"{text} of {self._cluster}" if self._cluster else text
 
     def states(self) -> list[LinkState]:
         """How things stand with each node whose address is known, by number."""
@@ -391,11 +421,16 @@ class Links:
             try:
                 handler(number, payload)
             except Exception:
-                log.exception("could not handle a message from node %d on channel %d", number, channel)
+                log.exception(
+                    "could not handle a message from %s on channel %d", self.describe(number), channel
+                )
 
     def _tick(self) -> None:
         """Ping those that are quiet, and give up those that stay so."""
-        self._loop.call_later(_TICK * self._silence_s, self._tick)
+        self._ticking.cancel()
+        if not self._is_watching:
+            return
+        self._ticking = self._loop.call_later(_TICK * self._silence_s, self._tick)
         now = time.monotonic()
         if now - self._ticked_at > _ASLEEP * self._silence_s:
             self._awake_at = now  # What has come meanwhile is still to be read.

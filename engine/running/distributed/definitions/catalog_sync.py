@@ -45,7 +45,7 @@ def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool =
     """
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     found = sessions.execute(
-        group, _CREATE_TABLE if is_new else _MADE_BY, [table.schema, table.name]
+        group, _CREATE_TABLE if is_new else _MADE_BY, [table.schema, table.name], is_harmless=True
     ).fetchall()
     statements = []
     for part, name, text in found:

@@ -12,13 +12,14 @@ applied a change if its definition differs from the catalog's.
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ....catalog.model import GroupedChange, GroupedTable, Table
-from ....errors import Error, OperationalError
+from ....errors import Error, OperationalError, SerializationError
 from ....shards.names import user_table
 from ....sql.classify import StatementKind
 from ....sql.constraints import is_of_table
@@ -27,6 +28,7 @@ from ....sql.names import name_at, object_name
 from ....sql.sequences import in_groups
 from ....sql.statement import Statement
 from ....storage import interruption
+from ....testing import crashpoints
 from ....types import quote_identifier
 from ...context import Context
 from ...defining.added_unique import item_added
@@ -43,6 +45,10 @@ if TYPE_CHECKING:
 
 _WAIT_S = 10.0
 """How long a statement waits for a change that others make."""
+_LOCKED_WAIT_S = 1.0
+"""The same in a transaction that has locks in a group, for which the change may be waiting in turn."""
+_FAILOVER_S = 10.0
+"""How long a change follows a group to its next primary."""
 _STEP_S = 0.02
 
 
@@ -50,6 +56,7 @@ def alter(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, sql: str
     """Steps 2 to 4. The caller holds the write lock. Raises errors.Error."""
     pending = replace(one, change=GroupedChange(sql, _inverse(one.table, sql)))
     record(gateway, [pending])
+    crashpoints.reach("ddl-recorded")
     if gateway.catalog.uncommitted is not None:  # If one group refuses, ROLLBACK undoes the others.
         for group in sorted(set(one.groups)):
             sessions.execute(group, in_groups(sql)).close()
@@ -91,24 +98,36 @@ def _inverse(table: Table, sql: str) -> str:
 def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
     """These tables when no change of them is left to be finished, and this node shows them as the catalog has them.
 
-    Raises OperationalError if that takes too long.
+    A change waits for the transactions that have written to its groups. These go on by the old definition if the
+    change only adds to it. Raises OperationalError if the wait takes too long.
     """
-    gateway, ends_at = context.gateway, time.monotonic() + _WAIT_S
-    while unsettled := _unsettled(gateway, tables):
+    gateway, sessions = context.gateway, context.group_sessions
+    has_locks = sessions is not None and bool(sessions.changed)
+    ends_at = time.monotonic() + (_LOCKED_WAIT_S if has_locks else _WAIT_S)
+    while unsettled := _unsettled(gateway, tables, has_locks=has_locks):
         if unsettled.change is not None and context.connections.transactions.explicit is None:
             finish(context)
         tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
-        if unsettled := _unsettled(gateway, tables):
+        if unsettled := _unsettled(gateway, tables, has_locks=has_locks):
             if time.monotonic() > ends_at:
-                raise _changing(unsettled)
+                raise _in_the_way(unsettled) if has_locks else _changing(unsettled)
             interruption.check()
             time.sleep(_STEP_S)
     return tables
 
 
-def _unsettled(gateway: Gateway, tables: list[GroupedTable]) -> GroupedTable | None:
-    return next(
-        (one for one in tables if one.change is not None or gateway.views.is_behind(one.table.key)), None
+def _unsettled(gateway: Gateway, tables: list[GroupedTable], *, has_locks: bool) -> GroupedTable | None:
+    def is_changing(one: GroupedTable) -> bool:
+        return one.change is not None and not (has_locks and _only_adds(one.change))
+
+    return next((one for one in tables if is_changing(one) or gateway.views.is_behind(one.table.key)), None)
+
+
+def _only_adds(change: GroupedChange) -> bool:
+    """Whether it adds an index or a column, so that statements for the old definition keep their meaning."""
+    kind = Statement(change.sql).kind
+    return kind is StatementKind.CREATE_INDEX or (
+        kind is StatementKind.ALTER and bool(change.undoing) and bool(item_added(action_of(change.sql)))
     )
 
 
@@ -146,15 +165,34 @@ def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_
     else:
         for number, group in enumerate(sorted(set(one.groups))):
             try:
-                if is_new or not _has_changed(sessions, group, one):
-                    sessions.execute(group, in_groups(change.sql)).close()
+                _apply(sessions, group, one, change.sql, is_new=is_new)
             except Error as error:
                 if _is_lost(error) or (number and not change.undoing):
                     raise _unfinished(group, error) from None
                 _undo(gateway, sessions, one, change)
                 return error
+            crashpoints.reach("ddl-forwarded")
+        crashpoints.reach("ddl-concluding")
         refresh(gateway, sessions, one)
     return None
+
+
+def _apply(sessions: GroupSessions, group: str, one: GroupedTable, sql: str, *, is_new: bool) -> None:
+    """Have a group run a change once, at its next primary if this one is lost. Raises errors.Error."""
+    ends_at = math.inf
+    while True:
+        try:
+            if is_new or not _has_changed(sessions, group, one):
+                sessions.execute(group, in_groups(sql)).close()
+        except Error as error:
+            ends_at = min(ends_at, time.monotonic() + _FAILOVER_S)
+            if error.outcome_known or time.monotonic() > ends_at:  # `execute` has waited out a refusal.
+                raise
+            is_new = False
+            interruption.check()
+            time.sleep(_STEP_S)
+        else:
+            return
 
 
 def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange) -> None:
@@ -190,6 +228,13 @@ def _unfinished(group: str, error: Error) -> OperationalError:
         detail=error.message,
         hint="It completes when the group is reachable. Until then, statements on the table wait.",
         outcome_known=False,
+    )
+
+
+def _in_the_way(one: GroupedTable) -> SerializationError:
+    return SerializationError(
+        f'transaction aborted: a schema change of table "{one.table.name}" is waiting for it',
+        hint="Retry the transaction.",
     )
 
 

@@ -101,6 +101,32 @@ def plan_over(
     is_explained: bool = False,
 ) -> GroupPlan:
     """Plan a query of these tables. is_explained: with all estimates and hints. Raises errors.Error."""
+    planned = _plan(context, sessions, tables, sql, parameters, is_explained=is_explained)
+    if _exports_states(planned) and _has_several_duckdb_versions(context.gateway):
+        reason = "aggregate states cannot be exchanged while nodes run different versions of DuckDB"
+        return plan_gather(context, sessions, tables, sql, parameters, reason)
+    return planned
+
+
+def _exports_states(planned: GroupPlan) -> bool:
+    pieces = (piece for fragment in planned.fragments() for piece in fragment.pieces)
+    return planned.plan.is_bound and any(isinstance(one, str) and "EXPORT_STATE" in one for one in pieces)
+
+
+def _has_several_duckdb_versions(gateway: Gateway) -> bool:
+    """As during a rolling upgrade."""
+    return gateway.cluster is not None and len({node.duckdb for node in gateway.cluster.nodes()} - {""}) > 1
+
+
+def _plan(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[GroupedTable],
+    sql: str,
+    parameters: Parameters,
+    *,
+    is_explained: bool,
+) -> GroupPlan:
     groups, known = groups_for(tables), context.gateway.shared(_BoundPlans)
     key = None if is_explained else _key(context, tables, sql, parameters)
     sizes, plan = known.get(key, ((), None))

@@ -72,7 +72,9 @@ def transact(context: Context, statement: Statement) -> Result:
         case Commit(chain) if transaction is not None and is_active:
             _end(context, sessions, transaction, partial(commit_groups, context, sessions, transaction))
             if chain:
-                context.connections.transactions.begin(transaction.isolation, read_only=transaction.read_only)
+                context.connections.transactions.begin(
+                    transaction.isolation, read_only=transaction.read_only, waits=False
+                )
             return Result((), "COMMIT")
         case Prepare(name) if transaction is not None and is_active:
             _check_name(name)

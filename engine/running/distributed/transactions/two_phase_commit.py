@@ -92,14 +92,16 @@ def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> object:
     return None
 
 
-def settle_group(sessions: GroupSessions, group: str, older_than_s: float = 10.0) -> int:
+def settle_group(
+    sessions: GroupSessions, group: str, older_than_s: float = 10.0, orphans: Collection[str] = ()
+) -> int:
     """End what stayed prepared in a group, or at HOME; how many there were. Raises errors.Error.
 
     older_than_s: since it was prepared. Whoever still coordinates such a one is told by an error, and nothing of it is
-    committed.
+    committed. orphans: to be ended whatever their age, since the session that prepared them is gone.
     """
-    count = 0
-    for name in _prepared(sessions, group, older_than_s):
+    count, parts = 0, {name for name in orphans if name.startswith(PREFIX)}
+    for name in sorted(parts.union(_prepared(sessions, group, older_than_s))):
         awaits_user = bool(others_of(name)) and name in _prepared(sessions, decider_of(name))
         if not awaits_user:
             carry_out(settle(group, name), partial(ask, sessions))

@@ -1,4 +1,4 @@
-"""`duckraft cluster up --replicas`: has the nodes of a cluster form groups, and waits until these are complete.
+"""What `duckraft cluster` asks of the nodes by SQL: to form groups, and to restart one by one.
 
 Promises: it needs no user's password: it connects as nodes do, by the cluster's secret.
 Leaves to others: which nodes form which group (`duckraft.proxy.node.groups.upkeep`).
@@ -16,12 +16,13 @@ from duckraft.engine.types import Row
 from duckraft.proxy.node.directory import cluster_of
 from duckraft.proxy.node.groups.guest import Guest
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
+from duckraft.proxy.node.repeating import until
 from duckraft.proxy.node.secret import read_secret
 
 from .configuration import node_options
 from .local import LocalNode
 
-_LOOK_S = 0.1
+_LOOK_S, _ANSWER_S = 0.1, 2.0
 _GROUPS = "SELECT group_name, nodes, primary_node, present_nodes FROM duckraft.groups"
 
 
@@ -29,6 +30,15 @@ def form_groups(nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> 
     """Have so many nodes keep each shard; the groups, for people. Raises errors.Error."""
     with closing(_guest(nodes)) as guest:
         return _form(guest, nodes, replicas, timeout_s)
+
+
+def restart_cluster(nodes: Sequence[LocalNode], timeout_s: float) -> list[str]:
+    """Run RESTART CLUSTER; the order of the nodes. Returns when the last has stopped listening. Raises errors.Error."""
+    with closing(_guest(nodes)) as guest:
+        order = [str(name) for (name,) in guest.execute("RESTART CLUSTER")]
+    last = next(node for node in nodes if node.name == order[-1])
+    until(lambda: not last.serves(_ANSWER_S), timeout_s)
+    return order
 
 
 def _guest(nodes: Sequence[LocalNode]) -> Guest:

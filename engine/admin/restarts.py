@@ -1,0 +1,105 @@
+"""Rolling restarts, which are also how a cluster is upgraded: each node runs whatever is installed when it restarts.
+
+Promises: a node is restarted only when every replica of the metadata group and of each replication group has just
+answered a strong read, so no group lacks more than one replica. One rolling restart runs at a time. It leaves no state
+behind, so after an error it can simply be run again.
+Leaves to others: handing over and stopping (`duckraft.proxy.node.process`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..coordination.kept_lease import KeptLease
+from ..coordination.store import Put, Transaction, absent
+from ..errors import Error, OperationalError
+from ..services.sessions import Client
+from ..storage import interruption
+from .clustered import cluster_of
+
+if TYPE_CHECKING:
+    from ..gateway.gateway import Gateway
+    from ..services.cluster import PrimarySession
+
+_KEY = b"restarting"
+_LEASE_S = 30.0
+_READ = "SELECT count(*) FROM duckdb_tables()"
+_READY_S = 15.0
+"""How long replicas may take to answer before the first restart."""
+_CONNECT_S = 2.0
+_LOOK_S = 0.2
+
+
+def restart_nodes(gateway: Gateway, names: Sequence[str] | None, timeout_s: float) -> list[str]:
+    """Restart these nodes, or for None all, one by one; in which order. Raises errors.Error.
+
+    This node is last, and restarts when the call has returned. timeout_s: for each node to come back and catch up.
+    """
+    cluster = cluster_of(gateway)
+    primaries = {node.name for node in cluster.nodes() if node.is_primary}
+    order = sorted(
+        [node.name for node in cluster.nodes()] if names is None else names,
+        key=lambda name: (name == cluster.node, name in primaries),
+    )
+    with _alone(gateway):
+        _wait_for_replicas(gateway, min(_READY_S, timeout_s), ())
+        for done, name in enumerate(order, 1):
+            cluster.restart(name, timeout_s)
+            if name != cluster.node:
+                _wait_for_replicas(gateway, timeout_s, order[:done])
+    return order
+
+
+@contextmanager
+def _alone(gateway: Gateway) -> Iterator[None]:
+    store = cluster_of(gateway).store
+    with KeptLease(store, _LEASE_S) as lease:
+        if not store.commit(Transaction((absent(_KEY),), (Put(_KEY, b"", lease.id),))).succeeded:
+            raise OperationalError(
+                "another restart is in progress",
+                sqlstate="55006",
+                hint="Retry when it has finished. SHOW EVENTS shows its progress.",
+                retryable=True,
+            )
+        yield
+
+
+def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[str]) -> None:
+    """Return when all replicas on other nodes, and those of groups on this one, have caught up."""
+    cluster, groups, ends_at = cluster_of(gateway), gateway.groups, time.monotonic() + timeout_s
+    client = Client(node=cluster.node)
+    readers: dict[str, Callable[[], PrimarySession]] = {
+        f'node "{node.name}"': partial(cluster.open_reader, node.name, client, _CONNECT_S)
+        for node in cluster.nodes()
+        if node.name != cluster.node
+    }
+    if groups is not None:
+        readers |= {
+            f'group "{group.name}" on node "{node}"': partial(groups.open_reader, group.name, node, client)
+            for group in groups.states()
+            for node in group.nodes
+        }
+    for name, open_reader in readers.items():
+        while (error := _read(open_reader)) is not None:
+            interruption.check()
+            if time.monotonic() > ends_at:
+                raise OperationalError(
+                    f"cannot restart a node safely: {name} is down or has not caught up",
+                    sqlstate="55000",
+                    detail=f"{error.message}. Restarted so far: {', '.join(restarted) or 'none'}.",
+                    hint="Check SHOW NODES and SHOW GROUP_REPLICAS, then run the statement again.",
+                )
+            time.sleep(_LOOK_S)
+
+
+def _read(open_reader: Callable[[], PrimarySession]) -> Error | None:
+    try:
+        with closing(open_reader()) as session:
+            session.execute(_READ).close()
+    except Error as error:
+        return error
+    return None

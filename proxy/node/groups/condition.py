@@ -1,0 +1,61 @@
+"""What the primary of a group tells the metadata group of its condition, so that an idle group needs no queries.
+
+Leaves to others: acting on it (`settling.py`, `duckraft.engine.measuring.moot_alerts`).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.gateway.gateway import Gateway
+from duckraft.engine.measuring.moot_alerts import is_untroubled
+from duckraft.engine.running.holding import refusal
+
+from ..links.links import Links
+from .guest import Guest
+
+_SERVICE = "condition"
+_ANSWER_S = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """The defaults are what must be assumed of a group that cannot tell.
+
+    is_untroubled: whether no built-in alert can be about it. orphans: as `PreparedTransactions.orphans`.
+    """
+
+    is_untroubled: bool = False
+    has_prepared: bool = True
+    orphans: Sequence[str] = ()
+
+
+def condition_of(gateway: Gateway) -> Condition:
+    """That of a database on its primary."""
+    prepared = gateway.transactions.prepared
+    orphans = prepared.orphans({session.name for session in gateway.sessions.members()})
+    return Condition(is_untroubled(gateway), bool(prepared.names), orphans)
+
+
+def serve_condition(links: Links, gateway: Gateway) -> None:
+    """Answer `ask_condition` from now on."""
+
+    def answer(*_: object) -> Iterable[bytes]:
+        if not gateway.makes_changes:
+            raise refusal("this node is not the primary")
+        found = condition_of(gateway)
+        return [json.dumps([found.is_untroubled, found.has_prepared, found.orphans]).encode()]
+
+    links.serve(_SERVICE, answer)
+
+
+def ask_condition(guest: Guest) -> Condition:
+    """That of a group. Raises errors.Error if it has no primary."""
+    try:
+        is_untroubled, has_prepared, orphans, *_ = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
+    except ProgrammingError:  # It is of an earlier version.
+        return Condition()
+    return Condition(is_untroubled, has_prepared, orphans)

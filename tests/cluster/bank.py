@@ -1,0 +1,147 @@
+"""A bank whose clients transfer money through every node by PostgreSQL's protocol, and note every wait and error.
+
+A transfer changes two accounts and logs itself, in one transaction. Nothing is retried. An auditor sums the accounts.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+import threading
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+
+import psycopg
+
+from tests.engine.replication.in_process import wait_for
+
+from .processes import PATIENCE_S
+
+ACCOUNTS = 200
+_PAUSE_S, _AUDIT_PAUSE_S = 0.02, 0.5
+_WRONG_BALANCES = """
+    SELECT count(*) FROM account AS a
+    WHERE balance <> (SELECT count(*) FILTER (target = a.id) - count(*) FILTER (source = a.id) FROM transfer)
+"""
+_DISCONNECTED = ("57P01", "disconnected")
+
+
+@dataclass
+class Observed:
+    """What clients have seen in some time. errors: by node and SQLSTATE, with one message each in `messages`."""
+
+    transfers: int = 0
+    longest_s: float = 0.0
+    errors: Counter = field(default_factory=Counter)
+    messages: dict = field(default_factory=dict)
+
+    def without_disconnects(self):
+        """The errors that no node's own stop explains."""
+        return Counter({key: count for key, count in self.errors.items() if key[1] not in _DISCONNECTED})
+
+
+class Bank:
+    """A context manager. placement: what follows each table's SHARD BY clause."""
+
+    def __init__(self, cluster, placement=""):
+        self._cluster = cluster
+        self._ids = itertools.count()
+        self._acknowledged = []
+        self._observed = Observed()
+        self._stop = threading.Event()
+        self.served_s = dict.fromkeys(cluster.nodes, 0.0)
+        """By node: when the last transfer began that it has acknowledged."""
+        for sql in (
+            f"CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT) SHARD BY HASH (id) {placement}",
+            f"CREATE TABLE transfer (id BIGINT PRIMARY KEY, source INT, target INT) SHARD BY HASH (id) {placement}",
+            f"INSERT INTO account SELECT range, 0 FROM range({ACCOUNTS})",
+        ):
+            cluster["n1"].ask(sql)
+
+    def __enter__(self):
+        nodes = list(self._cluster.nodes.values())
+        self._pool = ThreadPoolExecutor(len(nodes) + 1)
+        self._clients = [self._pool.submit(self._use, [node], self._transfer, _PAUSE_S) for node in nodes]
+        self._clients.append(self._pool.submit(self._use, nodes, self._audit, _AUDIT_PAUSE_S))
+        try:
+            self.take()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self._stop.set()
+        self._pool.shutdown()
+        for client in self._clients:
+            client.result()
+
+    def wait_for_transfers(self, nodes=None):
+        """Return when each of these nodes, by default all, has acknowledged a transfer that began after the call."""
+        now_s = time.monotonic()
+        wait_for(lambda: all(self.served_s[name] > now_s for name in nodes or self.served_s))
+
+    def take(self):
+        """What was observed since the last call, once the transfers that are under way have ended."""
+        self.wait_for_transfers()
+        observed, self._observed = self._observed, Observed()
+        return observed
+
+    def wrong(self):
+        """What any node has lost or got wrong. The clients must have stopped."""
+        found = []
+        for node in self._cluster.nodes.values():
+            if lost := set(self._acknowledged) - {id_ for (id_,) in node.ask("SELECT id FROM transfer")}:
+                found.append(f"{node.name} has lost {len(lost)} transfers")
+            if node.ask(_WRONG_BALANCES) != [(0,)]:
+                found.append(f"{node.name} has wrong balances")
+        return found
+
+    def _use(self, nodes, work, pause_s):
+        for node in itertools.cycle(nodes):
+            host, port = node.place.postgres.split(":")
+            try:
+                with psycopg.connect(
+                    host=host, port=port, user="test", connect_timeout=PATIENCE_S
+                ) as connection:
+                    while not self._stop.wait(pause_s):
+                        self._attempt(node, connection, work)
+            except psycopg.OperationalError as error:
+                self._note(node, error, "57P01" if error.sqlstate == "57P01" else "disconnected")
+            if self._stop.wait(0.1):
+                return
+
+    def _attempt(self, node, connection, work):
+        try:
+            work(node, connection)
+        except psycopg.Error as error:
+            if connection.closed or error.sqlstate == "57P01":
+                raise
+            self._note(node, error, error.sqlstate)
+            connection.rollback()
+
+    def _note(self, node, error, sqlstate):
+        self._observed.errors[node.name, sqlstate] += 1
+        self._observed.messages[node.name, sqlstate] = " ".join(str(error).split())
+
+    def _transfer(self, node, connection):
+        began_s, id_ = time.monotonic(), next(self._ids)
+        source, target = sorted(random.sample(range(ACCOUNTS), 2))
+        try:
+            connection.execute("UPDATE account SET balance = balance - 1 WHERE id = %s", [source])
+            connection.execute("UPDATE account SET balance = balance + 1 WHERE id = %s", [target])
+            connection.execute(
+                "INSERT INTO transfer (id, source, target) VALUES (%s, %s, %s)", [id_, source, target]
+            )
+            connection.commit()
+        finally:
+            self._observed.longest_s = max(self._observed.longest_s, time.monotonic() - began_s)
+        self._acknowledged.append(id_)
+        self._observed.transfers += 1
+        self.served_s[node.name] = began_s
+
+    def _audit(self, _node, connection):
+        connection.autocommit = True
+        assert connection.execute("SELECT sum(balance) FROM account").fetchone() == (0,)

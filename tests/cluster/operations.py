@@ -1,0 +1,119 @@
+"""Routine operations on a cluster of real nodes, for tests and benchmarks that watch what its clients notice."""
+
+from __future__ import annotations
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+
+from duckraft.engine.errors import Error
+from duckraft.engine.testing import crashpoints
+from tests.engine.replication.in_process import wait_for
+
+from .processes import Cluster, node
+
+IN_SHARDS = ("ddl-noted", "ddl-applied")
+DDL_STEPS = ("ddl-recorded", *IN_SHARDS, "ddl-forwarded", "ddl-concluding")
+"""Crash points. Those that are not IN_SHARDS are reached only for distributed tables."""
+_COMPLETE = "SELECT primary_node IS NOT NULL AND len(present_nodes) = len(nodes) FROM duckraft.groups"
+
+
+class Operator:
+    """Of a running cluster. armed: the directory of its crash points."""
+
+    def __init__(self, cluster, armed):
+        self.cluster = cluster
+        self._armed = armed
+        self._indexes = 0
+
+    def ask(self, sql):
+        return self.cluster["n1"].ask(sql)
+
+    def form_groups(self, replicas=3):
+        """Return when the nodes have formed them."""
+        self.ask(f"SET CLUSTER replicas = {replicas}")
+        wait_for(lambda: self.ask(_COMPLETE))
+        self.wait_until_complete()
+
+    def wait_until_complete(self):
+        self.cluster.wait_until_healthy()
+        wait_for(lambda: (False,) not in self.ask(_COMPLETE))
+
+    def fail_over(self, turn):
+        """Have a primary hand over: the metadata group's and those of the other groups, in turn."""
+        primaries = self.ask("SELECT primary_node FROM duckraft.groups ORDER BY group_name")
+        if not (at := turn % (len(primaries) + 1)):
+            self.ask("FAILOVER")
+            return
+        (name,) = primaries[at - 1]
+        self.ask(f"DRAIN NODE {name}")
+        self.ask(f"RESUME NODE {name}")
+
+    def restart(self):
+        """A rolling restart, to its end."""
+        log = self.cluster["n1"].place.log
+        starts = log.read_text().count("postgres")
+        order = [name for (name,) in self.ask("RESTART CLUSTER")]
+        wait_for(lambda: log.read_text().count("postgres") > starts)
+        self.wait_until_complete()
+        return order
+
+    def terms(self):
+        """How many primaries have taken over so far, as the nodes have logged it."""
+        lines = (
+            line for one in self.cluster.nodes.values() for line in one.place.log.read_text().splitlines()
+        )
+        return len(
+            {
+                line.partition(" logger=")[0].partition(" group=")[2] + line.partition(" event=")[2]
+                for line in lines
+                if "is the primary, in term" in line
+            }
+        )
+
+    def kill_during_ddl(self, step, bank):
+        """Have CREATE INDEX kill whoever reaches a step; the seconds until all other nodes take transfers again."""
+        self._indexes += 1
+        primary, armed = self.cluster.primary(), self._armed / step
+        client = next(one for one in self.cluster.nodes.values() if one is not primary)
+        armed.touch()
+        with ThreadPoolExecutor(1) as pool:
+            ddl = pool.submit(client.ask, f"CREATE INDEX IF NOT EXISTS i{self._indexes} ON transfer (source)")
+            wait_for(lambda: not armed.exists())
+            killed_s = time.monotonic()
+            bank.wait_for_transfers(self.cluster.nodes.keys() - {primary.name})
+            took_s = time.monotonic() - killed_s
+            with suppress(Error):  # Its outcome may be unknown.
+                ddl.result()
+        if primary.has_ended:
+            primary.kill()
+            primary.start()
+        self.wait_until_complete()
+        self.ask(f"DROP INDEX IF EXISTS i{self._indexes}")
+        return took_s
+
+    def kill_primary(self, bank):
+        """SIGKILL; the seconds until all other nodes take transfers again."""
+        primary = self.cluster.primary()
+        killed_s = time.monotonic()
+        primary.kill()
+        bank.wait_for_transfers(self.cluster.nodes.keys() - {primary.name})
+        took_s = time.monotonic() - killed_s
+        primary.start()
+        self.wait_until_complete()
+        return took_s
+
+
+@contextmanager
+def operated(folder, nodes, program=node, **options):
+    """An `Operator` of a new cluster, which has groups if it has more than three nodes."""
+    armed = folder / "armed"
+    armed.mkdir()
+    cluster = Cluster(folder, nodes, program, **options)
+    for one in cluster.nodes.values():
+        one.environment[crashpoints.VARIABLE] = f"@{armed}"
+    with cluster:
+        operator = Operator(cluster, armed)
+        if nodes > 3:
+            operator.form_groups()
+        yield operator
