@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from ..catalog.standby import takes_no_changes
-from ..errors import Notice, NotSupportedError, ProgrammingError
+from ..errors import Notice, NotSupportedError, OperationalError, ProgrammingError
 from ..gateway.gateway import Gateway
 from ..groups.names import PREFIX
 from ..results.result import Result
@@ -45,6 +45,7 @@ from .context import Context
 from .dml.temporary import note_temporaries
 from .reading.fragments import is_planned
 
+CHECKPOINTING = "cannot take a snapshot until a checkpoint has ended"
 _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
 
 
@@ -314,6 +315,8 @@ def _hold_commits(context: Context, duration_s: float, *, is_for_fragments: bool
         context.held_commits = holds.hold(duration_s)
     else:  # One that was too short stays so, for who lets it go.
         holds.renew(held, duration_s)
+    if context.client.node and transactions.shared.is_held_up():  # It may be holding other groups, too.
+        raise OperationalError(CHECKPOINTING, sqlstate="55006", retryable=True)
     names = (
         transactions.shared.prepared.names
     )  # Before it looks: one that ends now is in both rather than in none.

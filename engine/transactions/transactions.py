@@ -85,7 +85,7 @@ class Transactions:
         applying: Callable[[Sequence[int]], AbstractContextManager[None]],
         statement: Callable[[str], str] = lambda _owner: "",
     ) -> None:
-        self.gate = CommitGate(self.show, self.show, self._is_held_up)
+        self.gate = CommitGate(self.show, self.show, self.is_held_up)
         self.holds = CommitHolds()
         self.lulls = Lulls()
         self.locks = Locks(statement)
@@ -136,7 +136,8 @@ class Transactions:
         for number in list(self.stores) if numbers is None else numbers:
             self.stores[number].memtable.flush()
 
-    def _is_held_up(self, numbers: Collection[int] | None) -> bool:
+    def is_held_up(self, numbers: Collection[int] | None = None) -> bool:
+        """Whether `show` would wait for a checkpoint."""
         return any(
             self.stores[one].memtable.is_held_up
             for one in (list(self.stores) if numbers is None else numbers)
@@ -155,7 +156,7 @@ class Transactions:
                 for memtable in memtables:
                     memtable.wait()  # Else all commits would wait for another's flush.
                 last = gate.enter_context(self.gate.snapshot(()))
-                if not self._is_held_up(shards):
+                if not self.is_held_up(shards):
                     break
                 gate.close()
             if filled := [memtable for memtable in memtables if not memtable.is_empty]:

@@ -61,6 +61,8 @@ class Office:
         self._state = state
         self._reports = reports
         self._detector = detector
+        self.is_stopping = False
+        """Set before this node hands over in order to stop, so that nobody hands back."""
         self._may_serve_from_s = 0.0
         self._giving_way: threading.Thread | None = None
         self._handing_over = threading.Lock()
@@ -86,8 +88,9 @@ class Office:
             target, patient_until_s = self._target(to, timeout_s), began_s + timeout_s / 2
 
             def is_over() -> bool:
-                is_in_vain = self._closing.is_set() or not self._detector.answers(target)
-                return is_in_vain or time.monotonic() > patient_until_s or not self._replica.is_primary
+                if self._replica.is_primary and (self._closing.is_set() or not self._is_able(target)):
+                    raise _not_taken_over()
+                return time.monotonic() > patient_until_s or not self._replica.is_primary
 
             def is_drained() -> bool:
                 return not self._open_transactions(of_writers=time.monotonic() > began_s + _IDLE_S)
@@ -115,15 +118,21 @@ class Office:
             )
         return target
 
+    def _is_able(self, number: int) -> bool:
+        """Whether a node could take over. Commits are refused during a transfer, even one that fails."""
+        heard = self._reports.heard().get(number)
+        is_stopping = heard is not None and heard.report.is_stopping
+        return self._detector.answers(number) and not (is_stopping or self._links.is_lost(number))
+
     def _transfer(self, target: int, ends_at: float) -> None:
         """Return when this node sends transactions to another. Raises OperationalError (55000)."""
         driver = self._replica.journal.driver
         while driver.status().leads:
             driver.transfer_leadership(target)
             has_left = until(lambda: not driver.status().leads, _TRY_S, _STEP_S)
-            is_in_vain = self._closing.is_set() or not self._detector.answers(target)
+            is_in_vain = self._closing.is_set() or not self._is_able(target)
             if not has_left and (is_in_vain or time.monotonic() > ends_at):
-                raise OperationalError("the other node did not take over in time", sqlstate="55000")
+                raise _not_taken_over()
         until(lambda: not self._replica.is_primary, _TRY_S, _STEP_S)
 
     def _has_caught_up(self, target: int, within_s: float) -> bool:
@@ -138,7 +147,8 @@ class Office:
         position, within_s = json.loads(request)
         journal = self._replica.journal
         journal.pacing.hurry()
-        return [json.dumps(until(lambda: journal.position >= position, within_s, _STEP_S)).encode()]
+        has_caught_up = until(lambda: journal.position >= position, within_s, _STEP_S)
+        return [json.dumps(has_caught_up and not self.is_stopping).encode()]
 
     def delay(self, delay_s: float) -> None:
         """This node comes back from a failure: it takes the office only after so long, if another one can."""
@@ -190,7 +200,7 @@ class Office:
             and member.number in status.membership.voters
             and member.number in heard
             and member.state is MemberState.ACTIVE
-            and self._detector.is_there(member.number)
+            and self._is_able(member.number)
             and heard[member.number].report.health >= UNWELL
         }
 
@@ -214,3 +224,11 @@ class Office:
             return not (of_writers or one.read_only or one.left_out is not None)
 
         return list(filter(is_disturbed, list(transactions.active.values())))
+
+
+def _not_taken_over() -> OperationalError:
+    return OperationalError(
+        "the other node did not take over in time",
+        sqlstate="55000",
+        hint="Check SHOW NODES and SHOW REPLICAS.",
+    )

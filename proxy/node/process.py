@@ -179,6 +179,8 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
         def end() -> None:
             """Hand over what this node does for the others."""
             if ending.reason is None:
+                duties.office.is_stopping = True
+                duties.notice_change()
                 with suppress(OperationalError):
                     if member.data.replica.is_primary:
                         duties.office.hand_over(None, _HAND_OVER_S)

@@ -18,7 +18,7 @@ from pathlib import Path
 import click
 
 from duckraft.engine.errors import Error
-from tests.cluster.bank import Bank
+from tests.cluster.bank import PAUSE_S, Bank
 from tests.cluster.children import children
 from tests.cluster.operations import DDL_STEPS, IN_SHARDS, operated
 
@@ -60,7 +60,9 @@ class Run:
 
     def reshard(self):
         with self._watching("reshard"):
-            self._operator.ask("ALTER TABLE account SHARDS 8")
+            self._operator.ask(
+                "ALTER TABLE account SHARD BY RANGE (id) (VALUES LESS THAN (50), (100), (150), MAXVALUE)"
+            )
 
     def checkpoint(self):
         self._load(self._megabytes)
@@ -123,7 +125,7 @@ class Run:
 
 
 def _text(seen, errors):
-    return f"{errors.total()} errors, longest wait {seen.longest_s:.2f} s, {seen.transfers} transfers"
+    return f"{errors.total()} errors, longest wait {seen.longest_s:.2f} s ({seen.longest_on}), {seen.transfers} transfers"
 
 
 @contextmanager
@@ -136,11 +138,11 @@ def _burning(count):
         yield
 
 
-def _events(folder, nodes, parts, megabytes, minutes):
+def _events(folder, nodes, parts, megabytes, minutes, pause):
     """Whether all goals were met. Raises ClickException if data are wrong."""
     click.echo(f"{nodes} nodes{' with groups' if nodes > 3 else ''}")
     with operated(folder, nodes, encrypted(folder)) as operator:
-        with Bank(operator.cluster) as bank:
+        with Bank(operator.cluster, pause) as bank:
             run = Run(operator, bank, megabytes, minutes)
             time.sleep(3)  # The first statements compile their plans.
             for part in parts:
@@ -182,13 +184,16 @@ def _pss_mb(process):
 )
 @click.option("--megabytes", default=1000, show_default=True, help="Of the table that is checkpointed.")
 @click.option("--minutes", default=10.0, show_default=True, help="Beside the CPU burners.")
+@click.option(
+    "--pause", default=PAUSE_S, show_default=True, help="Seconds of each client between two transfers."
+)
 @click.option("--keep", is_flag=True, help="Keep the data and logs.")
-def operations(parts, sizes, megabytes, minutes, keep):
+def operations(parts, sizes, megabytes, minutes, pause, keep):
     """Errors and waits of clients during routine operations; exit 1 if a goal is missed."""
     root = Path(tempfile.mkdtemp(prefix="duckraft-operations-"))
     events = [part for part in parts or PARTS if part != "idle"]
     met = [
-        _events(Path(tempfile.mkdtemp(dir=root)), nodes, events, megabytes, minutes)
+        _events(Path(tempfile.mkdtemp(dir=root)), nodes, events, megabytes, minutes, pause)
         for nodes in sizes
         if events
     ]

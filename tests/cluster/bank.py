@@ -20,7 +20,7 @@ from tests.engine.replication.in_process import wait_for
 from .processes import PATIENCE_S
 
 ACCOUNTS = 200
-_PAUSE_S, _AUDIT_PAUSE_S = 0.02, 0.5
+PAUSE_S, _AUDIT_PAUSE_S = 0.2, 1.0
 _WRONG_BALANCES = """
     SELECT count(*) FROM account AS a
     WHERE balance <> (SELECT count(*) FILTER (target = a.id) - count(*) FILTER (source = a.id) FROM transfer)
@@ -34,6 +34,7 @@ class Observed:
 
     transfers: int = 0
     longest_s: float = 0.0
+    longest_on: str = ""
     errors: Counter = field(default_factory=Counter)
     messages: dict = field(default_factory=dict)
 
@@ -43,9 +44,10 @@ class Observed:
 
 
 class Bank:
-    """A context manager. placement: what follows each table's SHARD BY clause."""
+    """A context manager. pause_s: of each client, on average."""
 
-    def __init__(self, cluster, placement=""):
+    def __init__(self, cluster, pause_s=PAUSE_S):
+        self._pause_s = pause_s
         self._cluster = cluster
         self._ids = itertools.count()
         self._acknowledged = []
@@ -54,8 +56,8 @@ class Bank:
         self.served_s = dict.fromkeys(cluster.nodes, 0.0)
         """By node: when the last transfer began that it has acknowledged."""
         for sql in (
-            f"CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT) SHARD BY HASH (id) {placement}",
-            f"CREATE TABLE transfer (id BIGINT PRIMARY KEY, source INT, target INT) SHARD BY HASH (id) {placement}",
+            "CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT) SHARD BY HASH (id)",
+            "CREATE TABLE transfer (id BIGINT PRIMARY KEY, source INT, target INT) SHARD BY HASH (id)",
             f"INSERT INTO account SELECT range, 0 FROM range({ACCOUNTS})",
         ):
             cluster["n1"].ask(sql)
@@ -63,7 +65,9 @@ class Bank:
     def __enter__(self):
         nodes = list(self._cluster.nodes.values())
         self._pool = ThreadPoolExecutor(len(nodes) + 1)
-        self._clients = [self._pool.submit(self._use, [node], self._transfer, _PAUSE_S) for node in nodes]
+        self._clients = [
+            self._pool.submit(self._use, [node], self._transfer, self._pause_s) for node in nodes
+        ]
         self._clients.append(self._pool.submit(self._use, nodes, self._audit, _AUDIT_PAUSE_S))
         try:
             self.take()
@@ -106,7 +110,7 @@ class Bank:
                 with psycopg.connect(
                     host=host, port=port, user="test", connect_timeout=PATIENCE_S
                 ) as connection:
-                    while not self._stop.wait(pause_s):
+                    while not self._stop.wait(random.uniform(0, 2 * pause_s)):
                         self._attempt(node, connection, work)
             except psycopg.OperationalError as error:
                 self._note(node, error, "57P01" if error.sqlstate == "57P01" else "disconnected")
@@ -137,7 +141,8 @@ class Bank:
             )
             connection.commit()
         finally:
-            self._observed.longest_s = max(self._observed.longest_s, time.monotonic() - began_s)
+            if (took_s := time.monotonic() - began_s) > self._observed.longest_s:
+                self._observed.longest_s, self._observed.longest_on = took_s, node.name
         self._acknowledged.append(id_)
         self._observed.transfers += 1
         self.served_s[node.name] = began_s

@@ -8,14 +8,19 @@ from contextlib import contextmanager, suppress
 
 from duckraft.engine.errors import Error
 from duckraft.engine.testing import crashpoints
-from tests.engine.replication.in_process import wait_for
+from duckraft.proxy.node.repeating import until
 
-from .processes import Cluster, node
+from .processes import PATIENCE_S, Cluster, node
 
 IN_SHARDS = ("ddl-noted", "ddl-applied")
 DDL_STEPS = ("ddl-recorded", *IN_SHARDS, "ddl-forwarded", "ddl-concluding")
 """Crash points. Those that are not IN_SHARDS are reached only for distributed tables."""
 _COMPLETE = "SELECT primary_node IS NOT NULL AND len(present_nodes) = len(nodes) FROM duckraft.groups"
+
+
+def wait_for(holds, step_s=0.2):
+    """Seldom, where each look is a connection and a query."""
+    assert until(holds, PATIENCE_S, step_s), "waited in vain"
 
 
 class Operator:
@@ -79,7 +84,7 @@ class Operator:
         armed.touch()
         with ThreadPoolExecutor(1) as pool:
             ddl = pool.submit(client.ask, f"CREATE INDEX IF NOT EXISTS i{self._indexes} ON transfer (source)")
-            wait_for(lambda: not armed.exists())
+            wait_for(lambda: not armed.exists(), 0.005)
             killed_s = time.monotonic()
             bank.wait_for_transfers(self.cluster.nodes.keys() - {primary.name})
             took_s = time.monotonic() - killed_s

@@ -76,11 +76,9 @@ class Supervisor:
         self._repeating.interval_s = _STEADY_LOOK_S if is_steady else _LOOK_S
 
     def _stop(self, ids: list[str]) -> None:
-        """End these processes, all at a time."""
-        ending = [self._processes.pop(id_) for id_ in ids]
-        for process in ending:
+        """End these processes one by one: a transaction would wait in one's lull, and keep another from draining."""
+        for process in [self._processes.pop(id_) for id_ in ids]:
             process.ask_to_stop()
-        for process in ending:
             process.wait()
 
     def _leave(self) -> None:

@@ -25,7 +25,7 @@ from ..repeating import Repeating
 from .guest import Guest
 
 _LOOK_S = 1.0
-_PART_S = 30.0
+_PART_S = 20.0
 """How often it is looked at where the primaries are."""
 _CALM_LOOKS = 4
 """With balancing, rows follow new groups at once. Nodes that join together should be there first: six form two
@@ -65,6 +65,8 @@ class Upkeep:
         self._settled: dict[str, object] = {}
         """The members of the home cluster, and the nodes of a group, for which it has no old members."""
         self._part_at_s = 0.0
+        self._standings: object = None
+        """Of all groups, when it was last looked where the primaries are."""
         self._formed: object = None
         """The nodes and the number of replicas for which there are groups by now."""
         self._calm: tuple[object, int] = None, 0
@@ -106,11 +108,17 @@ class Upkeep:
         self._formed = zones, replicas
 
     def _part_primaries(self) -> None:
-        """Move one primary from a node that has several to one that has fewer. Raises errors.Error."""
+        """Move one primary from a node that has several to one that has fewer. Raises errors.Error.
+
+        Only if nothing has changed since the last look: during a restart or a rejoin, it would move again soon.
+        """
         if time.monotonic() < self._part_at_s:
             return
         self._part_at_s = time.monotonic() + _PART_S
         told = [(guest, guest.standing()) for guest in self._guests()]
+        before, self._standings = self._standings, [members for _, members in told]
+        if before != self._standings:
+            return
         leads = Counter(node_of_member(one.name) for _, members in told for one in members if one.is_primary)
         drained = {one.name for one in self._home.members() if one.state is MemberState.DRAINING}
         for guest, members in told:

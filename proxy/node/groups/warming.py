@@ -7,6 +7,7 @@ group keeps is touched.
 from __future__ import annotations
 
 from duckraft.engine.database import Database
+from duckraft.engine.storage import duck
 
 _REHEARSAL = (
     ("CREATE TABLE t (id BIGINT PRIMARY KEY, v VARCHAR) SHARD BY HASH (id)", None),
@@ -21,6 +22,10 @@ def warm_up(database: Database, *, allows_files: bool) -> None:
     if not allows_files:
         database.gateway.access.keep_files_out()
     _ = database.gateway.permissions.native
+    with database.gateway.asking(about_rows=False) as connection:
+        duck.rows(
+            connection, "SELECT count(*) FROM system.main.duckdb_columns()"
+        )  # Binds DuckDB's own views.
     with Database.open(None, shards=2, threads=1) as scratch, scratch.session() as session:
         session.is_counted = False
         for sql, parameters in _REHEARSAL:

@@ -28,13 +28,14 @@ if TYPE_CHECKING:
 # Not as a row comparison: DuckDB cannot push one into duckdb_columns(), which then binds all its built-in views.
 _OF_TABLE = "WHERE schema_name = $1 AND table_name = $2"
 _CREATE_TABLE = f"SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}"
+# Each listing takes 20 ms to bind, for which writers wait: so none is named twice.
 _MADE_BY = f"""
-    {_CREATE_TABLE}
-    UNION ALL SELECT 2, index_name, sql FROM duckdb_indexes() {_OF_TABLE}
-    UNION ALL SELECT 3, NULL, comment FROM duckdb_tables() {_OF_TABLE} AND comment IS NOT NULL
-    UNION ALL SELECT 4, column_name, comment FROM duckdb_columns() {_OF_TABLE} AND comment IS NOT NULL
-    UNION ALL SELECT 5, index_name, comment FROM duckdb_indexes() {_OF_TABLE} AND comment IS NOT NULL
-    ORDER BY part ASC, name ASC
+    FROM (
+        SELECT unnest([1, 3]) AS part, NULL AS name, unnest([sql, comment]) AS text FROM duckdb_tables() {_OF_TABLE}
+        UNION ALL SELECT unnest([2, 5]), index_name, unnest([sql, comment]) FROM duckdb_indexes() {_OF_TABLE}
+        UNION ALL SELECT 4, column_name, comment FROM duckdb_columns() {_OF_TABLE}
+    )
+    WHERE text IS NOT NULL ORDER BY part ASC, name ASC
 """
 
 

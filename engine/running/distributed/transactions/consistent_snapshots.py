@@ -24,12 +24,14 @@ from ....storage import interruption
 from ....transactions.transaction import Transaction
 from ....types import quote_identifier
 from ...context import Context
+from ...transactions import CHECKPOINTING
 from ..connections import replicas
 from ..connections.home import may_lag, transact_at_home
 from ..connections.sessions import GroupSessions, groups_of, is_loss, sessions_of
 from ..connections.stale_plans import OutdatedPlanError
 from ..connections.step_requests import ask, carry_out
 
+_CHECKPOINT_STEP_S = 0.1
 _TIMEOUT_S = 10.0
 
 
@@ -165,15 +167,17 @@ class _Cutting:
         self._began_s = time.monotonic()
 
     def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
-        """Of what `groups` gives, which is returned. What fails over meanwhile is waited for. Raises errors.Error."""
-        ends_s = time.monotonic() + _TIMEOUT_S
+        """Of what `groups` gives, which is returned. Failovers and checkpoints are waited for. Raises errors.Error."""
         while True:
             found = groups()
             try:
                 carry_out(cut(sorted(found)), self._ask)
             except Error as error:
+                if error.message == CHECKPOINTING:
+                    time.sleep(_CHECKPOINT_STEP_S)
+                    self._began_s = time.monotonic()  # Longer holds would not help, and would stall writers.
                 is_final = self._is_lost or isinstance(error, OutdatedPlanError) or not error.retryable
-                if is_final or time.monotonic() > ends_s:
+                if is_final or time.monotonic() > self._began_s + _TIMEOUT_S:
                     raise
                 interruption.check()
             else:
