@@ -84,18 +84,21 @@ def serve_clients(
     announce: Announce,
     begin: Callable[[Server], None] = lambda _: None,
     end: Callable[[], None] = lambda: None,
+    *,
+    warms_up: bool = False,
 ) -> None:
     """Serve until a signal or a statement ends it. Raises errors.Error if it cannot listen.
 
     The main thread calls it, which is the one that signals reach. begin: given the server before clients can come. end:
-    called in another thread when the server is to stop, while the clients are still there.
+    called in another thread when the server is to stop, while the clients are still there. warms_up: before it
+    listens, rather than while the first clients wait.
     """
     import uvloop
 
     handlers = {number: signal.getsignal(number) for number in _STOPPING}
     try:
         with tracing(database.gateway), asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-            runner.run(_serve(database, options, announce, begin, end))
+            runner.run(_serve(database, options, announce, begin, end, warms_up=warms_up))
     finally:
         for number, handler in handlers.items():  # The loop leaves its own behind, which do nothing any more.
             signal.signal(number, handler)
@@ -107,6 +110,8 @@ async def _serve(
     announce: Announce,
     begin: Callable[[Server], None],
     end: Callable[[], None],
+    *,
+    warms_up: bool,
 ) -> None:
     from duckraft.engine.access.login import check_exposure
 
@@ -145,6 +150,8 @@ async def _serve(
     waits = False
     watched = None
     try:
+        if warms_up:
+            await server.beside(partial(_warm_up, database, for_postgres=bool(options.postgres)))
         begin(server)
         database.gateway.alerts.start()
         for kind, address in listeners:
@@ -165,10 +172,12 @@ async def _serve(
             await server.beside(watched.close)
 
 
-def _warm_up(database: Database) -> None:
+def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
     """Load what the first statements would wait for."""
     with suppress(Error), database.session() as session:
         session.execute("SELECT 1").close()
+    if for_postgres:
+        _make_catalog(database)
 
 
 def _make_catalog(database: Database) -> None:

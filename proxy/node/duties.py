@@ -191,7 +191,7 @@ class Duties:
             has_leader=status.leader is not None,
             operations_version=VERSION_WITH_DIRECTIVES,
             protocol_version=PROTOCOL_VERSION,
-            is_stopping=self.office.is_stopping,
+            is_serving=self.office.is_serving,
             delay_s=round(self.detector.delay_s, 3),
         )
 

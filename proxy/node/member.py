@@ -71,6 +71,7 @@ class ClusterMember:
         self._others = others if len(others) < len(options.join) else options.join
         self.directory = running.enter_context(NodeDirectory.open(options.data, options.name))
         self._files = self.directory.path / DATABASE_NAME
+        self.has_come_back = self.directory.is_member
         self._check_same_store()
         self._etcd = None if options.etcd is None else running.enter_context(open_etcd(options.etcd))
         me = self.directory.identity

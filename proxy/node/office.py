@@ -61,8 +61,8 @@ class Office:
         self._state = state
         self._reports = reports
         self._detector = detector
-        self.is_stopping = False
-        """Set before this node hands over in order to stop, so that nobody hands back."""
+        self.is_serving = True
+        """False while this node warms up, and once it is about to stop: nobody hands over to it then."""
         self._may_serve_from_s = 0.0
         self._giving_way: threading.Thread | None = None
         self._handing_over = threading.Lock()
@@ -121,8 +121,8 @@ class Office:
     def _is_able(self, number: int) -> bool:
         """Whether a node could take over. Commits are refused during a transfer, even one that fails."""
         heard = self._reports.heard().get(number)
-        is_stopping = heard is not None and heard.report.is_stopping
-        return self._detector.answers(number) and not (is_stopping or self._links.is_lost(number))
+        is_serving = heard is None or heard.report.is_serving
+        return is_serving and self._detector.answers(number) and not self._links.is_lost(number)
 
     def _transfer(self, target: int, ends_at: float) -> None:
         """Return when this node sends transactions to another. Raises OperationalError (55000)."""
@@ -148,7 +148,7 @@ class Office:
         journal = self._replica.journal
         journal.pacing.hurry()
         has_caught_up = until(lambda: journal.position >= position, within_s, _STEP_S)
-        return [json.dumps(has_caught_up and not self.is_stopping).encode()]
+        return [json.dumps(has_caught_up and self.is_serving).encode()]
 
     def delay(self, delay_s: float) -> None:
         """This node comes back from a failure: it takes the office only after so long, if another one can."""

@@ -43,10 +43,12 @@ from .links.links import Links
 from .member import ClusterMember, set_files_aside
 from .memory_share import MemoryShare
 from .options import NodeOptions
-from .repeating import Repeating
+from .repeating import Repeating, until
 from .sessions import NodeSessions
 
 _HAND_OVER_S = 6.0
+_LEADER_S = 0.4
+"""Longer than a heartbeat takes to come, and shorter than an election."""
 _ROOM_S = 10.0
 _SPREAD_S = 2.0
 _MEMORY_S = 2.0
@@ -139,6 +141,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             member.data.replica.gateway.certificates["nodes"] = certificates_in(files)
         duties = _take_up(member, sessions[0], ending)
         running.callback(duties.close)
+        duties.office.is_serving = not member.has_come_back
         member.data.on_role = duties.notice_change
         told[0].know(member.data.replica, duties)
         processes = options.processes
@@ -175,11 +178,12 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
         def begin(server: Server) -> None:
             ending.begin(server)
             sessions[0].serve(server)
+            duties.office.is_serving = True
 
         def end() -> None:
             """Hand over what this node does for the others."""
             if ending.reason is None:
-                duties.office.is_stopping = True
+                duties.office.is_serving = False
                 duties.notice_change()
                 with suppress(OperationalError):
                     if member.data.replica.is_primary:
@@ -188,10 +192,18 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
 
         member.data.wait_until_ready(lambda: ending.reason is not None)
         if ending.reason is None:
-            serve_clients(member.data.database, options.clients, announce, begin, end)
+            warms_up = _is_restarted(member)
+            serve_clients(member.data.database, options.clients, announce, begin, end, warms_up=warms_up)
     if ending.reason is not None:
         raise ending.reason
     return ending.restarts
+
+
+def _is_restarted(member: ClusterMember) -> bool:
+    """Whether the node was stopped in order, and others have kept the cluster running: they can serve its clients."""
+    driver, me = member.data.journal.driver, member.links.me.number
+    was_stopped = member.has_come_back and not member.directory.has_failed
+    return was_stopped and until(lambda: driver.status().leader not in (None, me), _LEADER_S)
 
 
 def _take_up(member: ClusterMember, sessions: NodeSessions, ending: Ending) -> Duties:

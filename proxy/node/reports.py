@@ -46,8 +46,8 @@ class Report:
     when it has opened its database, in seconds since 1970. duckdb: the version of its DuckDB. marks: how far its logs
     have come (`high_water.py`). has_leader: whether it hears a leader of the log, or is it; older versions do not say.
     operations_version: the newest version of WAL operations that it can replay. protocol_version: its
-    `PROTOCOL_VERSION`. delay_s: the longest that its threads have lately had to wait for a processor. is_stopping:
-    whether it is about to stop, and so takes no office.
+    `PROTOCOL_VERSION`. delay_s: the longest that its threads have lately had to wait for a processor. is_serving: as
+    `Office.is_serving`.
     """
 
     name: str
@@ -69,7 +69,7 @@ class Report:
     operations_version: int = operations.VERSION
     protocol_version: int = 1
     delay_s: float = 0.0
-    is_stopping: bool = False
+    is_serving: bool = True
 
 
 _FIELDS = tuple(one.name for one in fields(Report))

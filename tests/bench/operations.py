@@ -125,7 +125,8 @@ class Run:
 
 
 def _text(seen, errors):
-    return f"{errors.total()} errors, longest wait {seen.longest_s:.2f} s ({seen.longest_on}), {seen.transfers} transfers"
+    longest = f"longest wait {seen.longest_s:.2f} s ({seen.longest_on})"
+    return f"{errors.total()} errors, {longest}, {seen.transfers} transfers"
 
 
 @contextmanager

@@ -165,3 +165,18 @@ def test_a_server_whose_files_are_an_older_copy_says_so_when_the_leader_counts_o
     follower.step(Heartbeat(2, 1, 1, commit=2, round=1))
     with pytest.raises(LogDamagedError, match="ends at entry 2 but previously reached entry 3"):
         follower.step(Heartbeat(2, 1, 1, commit=3, round=2))
+
+
+def test_slack_delays_a_campaign_unless_the_connection_is_lost():
+    def ticks(*, is_lost):
+        follower = Raft(1, Settings(), random.Random(1), Persisted(HardState(), Snapshot(0, 0, MEMBERS, b"")))
+        follower.step(Heartbeat(3, 1, 1, 0, 0))
+        follower.tolerate(40)
+        if is_lost:
+            follower.lose_contact(3)
+        return next(
+            count for count in range(1, 100) if follower.tick() or isinstance(follower.role, Candidate)
+        )
+
+    assert ticks(is_lost=True) == 11
+    assert 50 <= ticks(is_lost=False) <= 60

@@ -79,8 +79,9 @@ def comes_true(condition: Callable[[], bool]) -> bool:
 
 
 def present(node: ClusterMember) -> set[str]:
-    """Who is there, as a node knows; nobody while the coordination store has no leader."""
+    """The members that a node is connected to, and itself; nobody while the coordination store has no leader."""
     try:
-        return {one.member.name for one in node.coordination.members.members() if one.is_present}
+        there = {node.links.me.number, *(link.number for link in node.links.states() if link.is_connected)}
+        return {one.member.name for one in node.coordination.members.members() if one.member.number in there}
     except StoreUnavailableError:
         return set()

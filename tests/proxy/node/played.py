@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -12,6 +13,7 @@ from duckraft.engine.coordination.cluster_settings import ClusterSettings
 from duckraft.engine.coordination.membership import Member, MemberState
 from duckraft.engine.raft.driver import Status
 from duckraft.engine.raft.membership import Membership
+from duckraft.engine.transactions.transactions import Transactions
 from duckraft.proxy.node.failure_detector import FailureDetector
 from duckraft.proxy.node.reports import Heard, Report
 from duckraft.proxy.node.vacancy import Vacancy
@@ -46,10 +48,12 @@ class Played:
         )
         self.transfer: Callable[[int], object] = self.successors.append
         driver = SimpleNamespace(
-            status=lambda: self.status, transfer_leadership=lambda number: self.transfer(number)
+            status=lambda: self.status,
+            transfer_leadership=lambda number: self.transfer(number),
+            advise=lambda **_: None,
         )
-        self.journal = SimpleNamespace(driver=driver, led_s=math.inf)
-        transactions = SimpleNamespace(active={})
+        self.journal = SimpleNamespace(driver=driver, led_s=math.inf, position=COMMITTED)
+        self.transactions = transactions = Transactions(lambda _: nullcontext())
         self.replica: Any = SimpleNamespace(
             journal=self.journal,
             gateway=SimpleNamespace(server=None, transactions=transactions),
@@ -60,7 +64,12 @@ class Played:
         drained = Member("n3", "", "", state=MemberState.DRAINING, number=3)
         state = SimpleNamespace(members=[*members, drained], settings=ClusterSettings.of({}))
         links = SimpleNamespace(
-            me=SimpleNamespace(name="n1", number=1), last_heard_s=lambda _: time.monotonic()
+            me=SimpleNamespace(name="n1", number=1),
+            last_heard_s=lambda _: time.monotonic(),
+            is_lost=lambda _: False,
+            shown=str,
+            serve=lambda *_: None,
+            ask=lambda *_: [b"true"],
         )
         reports = SimpleNamespace(heard=lambda: self.heard)
         self.state, self.links, self.reports = cast("tuple[Any, Any, Any]", (state, links, reports))

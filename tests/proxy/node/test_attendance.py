@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
@@ -14,7 +15,7 @@ from tests.engine.coordination.patience import until
 
 def test_a_store_that_was_set_back_just_now_does_not_remove_a_node() -> None:
     store, checks, removed = LocalStore(), list[int](), list[Error]()
-    members = Membership(store)
+    members, attended = Membership(store), list[Member]()
     me = Member("n1", "id1", "127.0.0.1:1", number=1)
 
     def check() -> None:
@@ -24,11 +25,15 @@ def test_a_store_that_was_set_back_just_now_does_not_remove_a_node() -> None:
             members.join(me)
             raise StoreUnavailableError("set back")
 
+    def attending(member: Member) -> Any:
+        attended.append(member)
+        return nullcontext(lambda: True)
+
     links: Any = SimpleNamespace(
         me=SimpleNamespace(name="n1", id="id1", number=1), learn=lambda *_: None, serve=lambda *_: None
     )
     directory: Any = SimpleNamespace(addresses={1: me.address}, leave=lambda: None)
-    coordination: Any = SimpleNamespace(store=store, members=members, check=check)
+    coordination: Any = SimpleNamespace(store=store, members=members, check=check, attending=attending)
     with Attendance(directory, links, coordination, address=me.address, removed=removed.append):
-        until(lambda: bool(removed) or any(one.is_present for one in members.members()))
+        until(lambda: bool(removed or attended))
     assert removed == []

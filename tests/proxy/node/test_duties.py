@@ -45,7 +45,7 @@ def test_a_node_that_waits_for_a_person_does_so_though_the_store_was_away_at_fir
         for name in ("n1", "n2"):
             members.join(Member(name, name, ""))
         configuration.set(f"{RECOVERY}n1", "manual")
-        coordination = SimpleNamespace(members=members, look_after=lambda _: "")
+        coordination = SimpleNamespace(members=members, look_after=lambda _: "", server=lambda: None)
         duties = Duties(
             node.links,
             node.replica,

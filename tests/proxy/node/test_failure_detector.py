@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from duckraft.proxy.node.reports import Heard
+from duckraft.proxy.node.reports import PROTOCOL_VERSION, Heard
 
 from .played import Played, report
 
@@ -47,3 +47,26 @@ def test_who_has_said_nothing_for_long_is_gone_and_stays_so_behind_a_pause(
 
 def test_a_node_that_has_not_reported_yet_is_not_full() -> None:
     assert not Played().detector.is_full(1)
+
+
+@pytest.mark.parametrize(("delay_s", "slack_s"), [(0.005, 0), (0.06, 1.0), (5.0, 2.0)])
+def test_nodes_that_are_short_of_cpu_get_more_time(delay_s, slack_s):
+    node = Played()
+    node.heard[2] = Heard(report("n2", delay_s=delay_s), time.monotonic())
+    assert node.detector.slack_s() == pytest.approx(slack_s)
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_lost", "vouches"),
+    [
+        ({"protocol_version": PROTOCOL_VERSION}, False, True),
+        ({"protocol_version": PROTOCOL_VERSION}, True, False),
+        ({"protocol_version": PROTOCOL_VERSION, "is_full": True}, False, False),
+        ({}, False, False),
+    ],
+)
+def test_logs_quiesce_only_among_live_nodes_that_understand_it(fields, is_lost, vouches):
+    node = Played()
+    node.heard[2] = Heard(report("n2", **fields), time.monotonic())
+    node.links.is_lost = lambda _: is_lost
+    assert node.detector.vouches_for([2]) == vouches

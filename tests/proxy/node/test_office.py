@@ -6,9 +6,9 @@ import itertools
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
@@ -23,7 +23,7 @@ from .played import COMMITTED, Played, report
 
 @contextmanager
 def office(node: Played) -> Iterator[Office]:
-    office = Office(1, node.replica, node.state, node.reports, node.detector)
+    office = Office(node.links, node.replica, node.state, node.reports, node.detector)
     try:
         yield office
     finally:
@@ -60,9 +60,9 @@ def _steps_down(node: Played) -> None:
 
     def transfer(number: int) -> None:
         node.successors.append(number)
-        node.status = replace(node.status, leader=number)
+        node.status, node.replica.is_primary = replace(node.status, leader=number), False
 
-    node.transfer = transfer
+    node.transfer, node.replica.is_primary = transfer, True
 
 
 def test_a_primary_that_is_not_well_gives_way() -> None:
@@ -98,18 +98,65 @@ def test_a_node_that_has_just_joined_is_awaited_as_the_successor() -> None:
     assert node.successors == [2]
 
 
-@pytest.mark.parametrize(("state", "calls"), [("running", ["pause", "resume"]), ("paused", [])])
-def test_statements_wait_meanwhile_and_a_server_that_a_person_has_paused_stays_so(
-    state: str, calls: list[str]
-) -> None:
-    node, made = Played(), list[str]()
-    node.replica.gateway.server = SimpleNamespace(
-        state=state, pause=lambda: made.append("pause"), resume=lambda: made.append("resume")
-    )
+def test_the_successor_catches_up_before_any_transaction_waits():
+    node, paused = Played(), []
     _steps_down(node)
+
+    def ask(*_):
+        paused.append(bool(node.transactions.lulls))
+        return [b"true" if len(paused) > 2 else b"false"]
+
+    node.links.ask = ask
     with office(node) as mine:
-        mine.hand_over(None, 10.0)
-    assert made == calls
+        mine.hand_over(2, 600.0)
+    assert (paused, node.successors) == ([False, False, False, True], [2])
+    assert not node.transactions.lulls
+
+
+def test_an_open_transaction_ends_first_and_new_ones_go_on_between_the_attempts():
+    node = Played()
+    _steps_down(node)
+    writing = node.transactions.begin("s1")
+    writing.defines = True
+    with office(node) as mine, ThreadPoolExecutor(1) as pool:
+        handing_over = pool.submit(mine.hand_over, 2, 600.0)
+        until(lambda: bool(node.transactions.lulls))
+        node.transactions.roll_back(node.transactions.begin("s2"))
+        assert node.successors == []
+        node.transactions.roll_back(writing)
+        handing_over.result()
+    assert node.successors == [2]
+
+
+@pytest.mark.parametrize(("has_written", "timeout_s"), [(False, 600.0), (True, 0.2)])
+def test_an_idle_transaction_does_not_prevent_a_failover(monkeypatch, has_written, timeout_s):
+    monkeypatch.setattr("duckraft.proxy.node.office._IDLE_S", 0.05)
+    node = Played()
+    _steps_down(node)
+    node.transactions.begin("s1").defines = has_written
+    with office(node) as mine:
+        mine.hand_over(2, timeout_s)
+    assert node.successors == [2]
+
+
+@pytest.mark.parametrize("trouble", ["stopping", "lost"])
+def test_no_transfer_begins_to_a_node_that_cannot_take_over(trouble):
+    """Commits would be refused until it had failed."""
+    node = Played()
+    _steps_down(node)
+    node.heard[2] = Heard(report("n2", is_serving=trouble != "stopping"), time.monotonic())
+    node.links.is_lost = lambda _: trouble == "lost"
+    with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
+        mine.hand_over(2, 600.0)
+    assert node.successors == []
+
+
+def test_a_node_that_has_just_handed_over_has_nothing_left_to_do():
+    """DRAIN NODE asks for what a drained primary also does by itself."""
+    node = Played(leader=2)
+    with office(node) as mine:
+        mine.hand_over(None, 600.0)
+    assert node.successors == []
 
 
 @pytest.mark.slow

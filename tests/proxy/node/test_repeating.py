@@ -18,3 +18,10 @@ def test_it_goes_on_behind_errors_until_it_is_closed() -> None:
         assert until(lambda: len(done) > 2, 30)
     count = len(done)
     assert not until(lambda: len(done) > count, 0.01)
+
+
+def test_it_can_be_woken_before_it_is_due():
+    done = []
+    with closing(Repeating("test", lambda: done.append(1), 3600)) as repeating:
+        repeating.wake()
+        assert until(lambda: done, 30)

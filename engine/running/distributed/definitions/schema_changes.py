@@ -99,7 +99,7 @@ def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
     """These tables when no change of them is left to be finished, and this node shows them as the catalog has them.
 
     A change waits for the transactions that have written to its groups. These go on by the old definition if the
-    change only adds to it. Raises OperationalError if the wait takes too long.
+    change is compatible with it. Raises OperationalError if the wait takes too long.
     """
     gateway, sessions = context.gateway, context.group_sessions
     has_locks = sessions is not None and bool(sessions.changed)
@@ -118,16 +118,19 @@ def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
 
 def _unsettled(gateway: Gateway, tables: list[GroupedTable], *, has_locks: bool) -> GroupedTable | None:
     def is_changing(one: GroupedTable) -> bool:
-        return one.change is not None and not (has_locks and _only_adds(one.change))
+        return one.change is not None and not (has_locks and _is_compatible(one.change))
 
     return next((one for one in tables if is_changing(one) or gateway.views.is_behind(one.table.key)), None)
 
 
-def _only_adds(change: GroupedChange) -> bool:
-    """Whether it adds an index or a column, so that statements for the old definition keep their meaning."""
-    kind = Statement(change.sql).kind
-    return kind is StatementKind.CREATE_INDEX or (
-        kind is StatementKind.ALTER and bool(change.undoing) and bool(item_added(action_of(change.sql)))
+def _is_compatible(change: GroupedChange) -> bool:
+    """Whether statements for the old definition keep their meaning: it adds a column, or is about no column."""
+    statement = Statement(change.sql)
+    if statement.kind is StatementKind.ALTER:
+        return bool(change.undoing and item_added(action_of(change.sql)))
+    return (
+        statement.kind in (StatementKind.CREATE_INDEX, StatementKind.COMMENT)
+        or statement.object_kind == "INDEX"
     )
 
 

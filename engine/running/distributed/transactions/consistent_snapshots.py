@@ -171,6 +171,8 @@ class _Cutting:
         while True:
             found = groups()
             try:
+                for group in found:
+                    self._holders.open(group)  # Not while another group holds its commits.
                 carry_out(cut(sorted(found)), self._ask)
             except Error as error:
                 if error.message == CHECKPOINTING:
