@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 _KEY = b"restarting"
 _LEASE_S = 30.0
-_READ = "SELECT count(*) FROM duckdb_tables()"
+_READ = "SELECT count(*) FROM system.main.range(1)"
 _READY_S = 15.0
 """How long replicas may take to answer before the first restart."""
 _CONNECT_S = 2.0

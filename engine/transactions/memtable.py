@@ -69,11 +69,11 @@ class Memtable:
     def pinned(self) -> Iterator[None]:
         """During a checkpoint, which found it empty: what is added stays out of DuckDB."""
         self._unpinned.clear()
-        self.cache.avoids_indexes = True
+        self.cache.is_checkpointing = True
         try:
             yield
         finally:
-            self.cache.avoids_indexes = False
+            self.cache.is_checkpointing = False
             self._unpinned.set()
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:

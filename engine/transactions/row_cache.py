@@ -112,8 +112,8 @@ class RowCache:
     ) -> None:
         self.limit_bytes = 1 << 20
         self.size_bytes = self.hits = self.misses = 0
-        self.avoids_indexes = False
-        """Set during a checkpoint, which keeps DuckDB's indexes locked until it ends."""
+        self.is_checkpointing = False
+        """Whether DuckDB takes no writes now, and keeps its indexes locked."""
         self._number = number
         self._query = query
         self._clock = clock
@@ -275,7 +275,7 @@ class RowCache:
         if wanted is not None:  # DuckDB binds a statement with parameters twice.
             conditions[-1] = f"{layout.key[-1][0]} {wanted}"
             values.pop()
-        if self.avoids_indexes and all(name.lower() != '"rowid"' for name, _ in layout.fields):
+        if self.is_checkpointing and all(name.lower() != '"rowid"' for name, _ in layout.fields):
             conditions.append("rowid >= 0")  # DuckDB uses an index only for a single condition.
         sql = f"SELECT {columns} FROM {layout.on(self._number)} WHERE {' AND '.join(conditions)}"
         return self._query(sql, values or None)

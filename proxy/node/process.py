@@ -151,7 +151,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             running.callback(groups.close)
             processes = groups.processes
             member.data.replica.gateway.groups = groups
-            settling = Settling(member.data.database, groups)
+            settling = Settling(member.data.database, groups.condition)
             running.callback(settling.close)
             groups.on_loss = settling.hurry
             duties.watchers.append(settling.hurry)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.gateway.gateway import Gateway
@@ -34,10 +34,10 @@ class Condition:
 
 
 def condition_of(gateway: Gateway) -> Condition:
-    """That of a database on its primary."""
+    """That of a database on its primary, as far as its prepared transactions go."""
     prepared = gateway.transactions.prepared
     orphans = prepared.orphans({session.name for session in gateway.sessions.members()})
-    return Condition(is_untroubled(gateway), bool(prepared.names), orphans)
+    return Condition(has_prepared=bool(prepared.names), orphans=orphans)
 
 
 def serve_condition(links: Links, gateway: Gateway) -> None:
@@ -47,7 +47,7 @@ def serve_condition(links: Links, gateway: Gateway) -> None:
         if not gateway.makes_changes:
             raise refusal("this node is not the primary")
         found = condition_of(gateway)
-        return [json.dumps([found.is_untroubled, found.has_prepared, found.orphans]).encode()]
+        return [json.dumps([is_untroubled(gateway), found.has_prepared, found.orphans]).encode()]
 
     links.serve(_SERVICE, answer)
 
@@ -55,7 +55,7 @@ def serve_condition(links: Links, gateway: Gateway) -> None:
 def ask_condition(guest: Guest) -> Condition:
     """That of a group. Raises errors.Error if it has no primary."""
     try:
-        is_untroubled, has_prepared, orphans, *_ = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
+        told = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
     except ProgrammingError:  # It is of an earlier version.
         return Condition()
-    return Condition(is_untroubled, has_prepared, orphans)
+    return Condition(*told[: len(fields(Condition))])

@@ -8,7 +8,7 @@ Leaves to others: what their outcome is (`duckraft.engine.running.distributed`).
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
 
@@ -22,8 +22,7 @@ from duckraft.engine.running.distributed.transactions.deadlocks import end_deadl
 from duckraft.engine.running.distributed.transactions.two_phase_commit import forget_decisions, settle_group
 
 from ..repeating import Repeating
-from .condition import condition_of
-from .groups import NodeGroups
+from .condition import Condition, condition_of
 
 INTERVAL_S = 5.0
 DEADLOCKS_S = 1.0
@@ -33,10 +32,12 @@ _EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
 
 
 class Settling:
-    """For one node, until `close`."""
+    """For one node, until `close`. condition: of a group by its name; raises errors.Error."""
 
-    def __init__(self, database: Database, groups: NodeGroups) -> None:
-        self._groups = groups
+    def __init__(
+        self, database: Database, condition: Callable[[str], Condition] = lambda _: Condition()
+    ) -> None:
+        self._condition = condition
         self._session = database.session()
         self._session.is_counted = False
         self._eager_until_s = 0.0
@@ -70,7 +71,7 @@ class Settling:
         self._looked_s, groups = now_s, groups_of(context)
         for group in [HOME, *groups] if groups else ():
             with suppress(Error):  # It has no primary now, or somebody else does it.
-                found = condition_of(context.gateway) if group == HOME else self._groups.condition(group)
+                found = condition_of(context.gateway) if group == HOME else self._condition(group)
                 if found.has_prepared:
                     settle_group(sessions_of(context), group, orphans=found.orphans)
         with suppress(Error):  # A group that it needs has no primary now.

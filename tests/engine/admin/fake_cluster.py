@@ -173,6 +173,9 @@ class FakeGroups:
     def names(self) -> Sequence[str]:
         return [group.name for group in self._records.read().groups]
 
+    def are_untroubled(self) -> bool:
+        return not self.lost
+
     def states(self) -> Sequence[GroupState]:
         known = self._records.read().groups
         present = {one.name: tuple(node for node in one.nodes if node not in self.absent) for one in known}

@@ -18,9 +18,10 @@ def formed(zones: str, replicas: int, *groups: str) -> list[str]:
 
 
 @pytest.mark.parametrize("zones", ["------", "111111", "123456", "1-----"])
-def test_nodes_share_evenly_by_few_groups_where_zones_make_no_difference(zones: str) -> None:
+def test_a_node_is_in_two_groups_at_most_where_zones_make_no_difference(zones: str) -> None:
     assert formed(zones, 3) == ["abc", "def"]
-    assert formed(zones[:4], 3) == ["abc", "bcd", "cda", "dab"]
+    assert formed(zones[:4], 3) == ["abc", "dab"]
+    assert formed(zones[:5], 3) == ["abc", "dea", "bcd"]
 
 
 @pytest.mark.parametrize(

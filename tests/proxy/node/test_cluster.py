@@ -37,7 +37,7 @@ def _primary_of(
     journal = SimpleNamespace(driver=SimpleNamespace(status=lambda: status))
     played = cast("Any", SimpleNamespace(journal=journal, gateway=None))
     return NodeCluster(
-        cast("Any", links), played, played, played, cast("Any", duties), played, played
+        cast("Any", links), played, played, played, cast("Any", duties), played, played, played
     ), status
 
 
@@ -70,7 +70,7 @@ def test_a_repair_is_done_when_the_node_has_begun_anew_and_not_before() -> None:
         reports=node.reports, state=node.state, detector=node.detector, vacancy=node.vacancy
     )
     played: Any = None
-    cluster = NodeCluster(node.links, node.replica, played, played, duties, played, played)
+    cluster = NodeCluster(node.links, node.replica, played, played, duties, played, played, played)
     with pytest.raises(OperationalError, match="has not resumed replication"):
         cluster.repair("n2", 0.0)  # It has not even noticed yet.
 

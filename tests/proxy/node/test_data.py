@@ -18,6 +18,7 @@ class Sending:
     """Links to nodes that all send their files."""
 
     me = SimpleNamespace(cluster="c", number=2)
+    describe = str
 
     def ask(self, *_: object) -> Iterator[bytes]:
         yield b"files"

@@ -17,6 +17,7 @@ import duckraft
 from duckraft.engine.errors import OperationalError
 from duckraft.shell import cli, exit_codes
 from duckraft.shell.cluster.local import find_node, find_nodes
+from duckraft.shell.cluster.processes import ProcessState
 from tests.engine.running.support import until
 from tests.proxy.node.members import comes_true
 from tests.shell.support import ask, environment
@@ -164,6 +165,23 @@ def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, 
         half = [(pytest.approx(duckdb.connect().execute(limit).fetchall()[0][0] / 2, rel=0.1),)]
         assert comes_true(lambda: first.execute(limit).fetchall() == half)
         assert first.execute(f"{limit} FROM t WHERE id = 1").fetchall() == half
+
+    node = find_node(folder, "n2")
+    (group,) = node.group_processes
+    run("pause", "n2")
+    assert comes_true(lambda: group.state is ProcessState.PAUSED)
+    run("resume", "n2")
+    assert "degraded" not in run("status")
+    group.send(signal.SIGSTOP)
+    assert comes_true(lambda: node.groups_down == 1)
+    assert "n2    degraded" in run("status")
+    group.send(signal.SIGCONT)
+    assert run("restart") == "Restarted n2, n1\n"
+    assert group.state is ProcessState.STOPPED
+    with duckraft.connect(urls[0]) as first:
+        assert first.execute("SELECT count(*) FROM t").fetchall() == [(100,)]
+    assert "node=n2 group=g2" in node.read_log(1000)[0]
+    assert "n2.2" not in node.read_log(1000)[0]
 
 
 @pytest.mark.slow

@@ -33,6 +33,9 @@ class InProcess:
     def names(self) -> list[str]:
         return list(self.databases)
 
+    def are_untroubled(self) -> bool:
+        return False
+
     def states(self) -> list[GroupState]:
         return [
             GroupState(name, (f"{name}1", f"{name}2"), f"{name}1", (f"{name}1",)) for name in self.names()

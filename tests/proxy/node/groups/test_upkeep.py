@@ -121,9 +121,10 @@ def test_a_node_with_two_primaries_gives_one_to_a_node_without(
         home.upkeep.look()
         return [sql for sql in home.guest.ran + other.ran if sql.startswith("FAILOVER")]
 
+    assert moved() == []  # It has not been so for long yet.
     assert moved() == ['FAILOVER TO "n3.3"']
     other.told = [standing("n1.1"), standing("n3.3", is_primary=True)]
-    assert len(moved()) == 1
+    assert len(moved()) == len(moved()) == 1
 
 
 def test_groups_are_formed_over_zones(home: Fixture) -> None:

@@ -149,7 +149,7 @@ def test_a_handler_that_fails_loses_its_message_only(caplog: pytest.LogCaptureFi
         nodes[0].send(2, 2, b"")
         nodes[0].send(2, 1, b"next")
         assert inbox.get(timeout=PATIENCE_S) == (1, b"next")
-    assert "could not handle a message from node 1 on channel 2" in caplog.text
+    assert "could not handle a message from node n1 on channel 2" in caplog.text
 
 
 # Coming and going.

@@ -19,6 +19,8 @@ def database(tmp_path):
     with Database.open(tmp_path / "data", shards=1) as opened, opened.session() as session:
         session.execute("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         session.execute("INSERT INTO t SELECT range, 0 FROM range(10)")
+        session.execute("UPDATE t SET v = 0 WHERE id = 0")  # DuckDB runs the first of each shape.
+        session.execute("SELECT v FROM t WHERE id = 0").close()
         yield opened
 
 
@@ -31,7 +33,7 @@ def checkpointing(database, monkeypatch):
         result = execute(connection, sql, *arguments)
         if sql.startswith("CHECKPOINT"):
             begun.set()
-            may_end.wait()
+            assert may_end.wait(60)
         return result
 
     monkeypatch.setattr(duck, "execute", slowly)
