@@ -110,12 +110,12 @@ class Operator:
 
 
 @contextmanager
-def operated(folder, nodes, program=node, **options):
-    """An `Operator` of a new cluster, which has groups if it has more than three nodes."""
+def operated(folder, nodes, program=node, *, crashes=True, **options):
+    """An `Operator` of a new cluster, which has groups if it has more than three nodes. crashes: at crash points."""
     armed = folder / "armed"
     armed.mkdir()
     cluster = Cluster(folder, nodes, program, **options)
-    for one in cluster.nodes.values():
+    for one in cluster.nodes.values() if crashes else ():
         one.environment[crashpoints.VARIABLE] = f"@{armed}"
     with cluster:
         operator = Operator(cluster, armed)

@@ -34,9 +34,10 @@ SHARE = 0.15
 """Replicas take as much again, each. By the time that passes instead, a busy machine would throttle a task twice."""
 FENCE_S = 0.15
 """How long a fence waits for open transactions at first; so long those wait that begin meanwhile."""
-_PATIENT_ROUNDS, _FENCE_MAX_S = 8, 5.0
+_PATIENT_ROUNDS, _FENCE_MAX_S = 4, 5.0
 """After each so many rounds in vain it waits twice as long, up to this: transactions may overlap for ever."""
-_DRAIN_S = 0.1
+_SPREAD_S = 0.1
+"""For the nodes to hear that the tables are closed."""
 _SAVE_S = 1.0
 
 
@@ -188,7 +189,10 @@ class Mover:
             # A transaction that has changed one group and meets the fence of another would keep the first from being
             # fenced. So let none begin, and those end that have.
             self._sites.ask(HOME, "close")
-            time.sleep(_DRAIN_S)
+            time.sleep(_SPREAD_S)
+            for group in self.move.groups:
+                if in_the_way := self._sites.ask(group, "drain", timeout_s):
+                    return f'in group "{group}", {in_the_way}'
         locks, session = (
             self._gateway.transactions.locks,
             self._sites.context.connections.transactions.session,

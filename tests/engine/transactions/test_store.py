@@ -19,8 +19,9 @@ def database(tmp_path):
     with Database.open(tmp_path / "data", shards=1) as opened, opened.session() as session:
         session.execute("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
         session.execute("INSERT INTO t SELECT range, 0 FROM range(10)")
-        session.execute("UPDATE t SET v = 0 WHERE id = 0")  # DuckDB runs the first of each shape.
-        session.execute("SELECT v FROM t WHERE id = 0").close()
+        for key in range(3):  # DuckDB runs the first statements of each shape.
+            session.execute(f"UPDATE t SET v = 0 WHERE id = {key}")
+            session.execute(f"SELECT v FROM t WHERE id = {key}").fetchall()
         yield opened
 
 
@@ -71,9 +72,9 @@ def test_a_scan_that_waits_for_the_checkpoint_holds_up_no_commit(database, monke
             reader.execute(begin).close()
             scan = pool.submit(lambda: reader.execute("SELECT sum(v) FROM t").fetchall())
             for _ in range(50):
-                rows(database, "UPDATE t SET v = 1 WHERE id = 2")
+                rows(database, "UPDATE t SET v = 1 WHERE id = 1")
             assert not scan.done()
-        assert scan.result() == [(2,)]
+        assert scan.result() == [(1,)]
 
 
 def test_other_writes_wait_for_the_checkpoint(database, monkeypatch):

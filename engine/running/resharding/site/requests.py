@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 import threading
 import time
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -246,18 +246,25 @@ class Site:
 
     def fence(self, timeout_s: float) -> str:
         """As `steps.Fence`; gives who was in the way, or an empty text."""
-        locks, session = self._gateway.transactions.locks, self._context.connections.transactions.session
         with shadows.changing_catalog(self._gateway):
             if self._gateway.catalog.uncommitted is not None:
                 return "a transaction has uncommitted DDL"
-            try:
-                locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
-            except LockTimeoutError as error:
-                return error.detail or error.message
-            try:
-                self.close()
-            finally:
-                locks.release(session, CATALOG)
+            return self._alone(timeout_s, self.close)
+
+    def drain(self, timeout_s: float) -> str:
+        """Wait for the transactions that are open now, and set no fence. Gives the same as `fence`."""
+        return self._alone(timeout_s, lambda: None)
+
+    def _alone(self, timeout_s: float, work: Callable[[], None]) -> str:
+        locks, session = self._gateway.transactions.locks, self._context.connections.transactions.session
+        try:
+            locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
+        except LockTimeoutError as error:
+            return error.detail or error.message
+        try:
+            work()
+        finally:
+            locks.release(session, CATALOG)
         return ""
 
     def close(self) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import itertools
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
@@ -310,3 +312,36 @@ def test_a_replica_that_has_another_layout_refuses(home, groups):
     session.execute("SET consistency = 'weak'")
     assert rows(session, "SELECT s FROM t WHERE id = 5") == [("x5",)]
     assert any(one.node for one in home.gateway.groups.opened)
+
+
+@pytest.mark.slow
+def test_the_switch_comes_although_transactions_over_both_groups_always_overlap(home, groups):
+    """One that has changed the second group and meets the fence of the first would keep the second from a fence."""
+    session, done = (
+        filled(home, "SHARD BY RANGE (id) (VALUES LESS THAN (500), MAXVALUE) ON GROUPS (east, west)"),
+        [],
+    )
+
+    def transfer(key):
+        with home.session() as client:
+            while not done:
+                client.execute("BEGIN")
+                client.execute("UPDATE t SET v = v + 1 WHERE id = ?", [999 - key])
+                time.sleep(0.3)
+                client.execute("UPDATE t SET v = v - 1 WHERE id = ?", [key])
+                client.execute("COMMIT")
+
+    before = rows(session, "SELECT sum(v) FROM t")
+    with ThreadPoolExecutor(4) as pool:
+        clients = []
+        for key in range(4):
+            clients.append(pool.submit(transfer, key))
+            time.sleep(0.08)
+        try:
+            session.execute("SET statement_timeout = '120s'")
+            session.execute("ALTER TABLE t SHARD BY HASH (id)")
+        finally:
+            done.append(True)
+        for client in clients:
+            client.result()
+    assert rows(session, "SELECT sum(v) FROM t") == before
