@@ -103,7 +103,7 @@ class Duties:
         self._links.on_loss = self.notice_change
 
     def notice_change(self) -> None:
-        """A link has failed, or this node has a new role. Returns at once."""
+        """A link has failed, or this node has a new role or state. Returns at once."""
         if self._looking is not None:
             self._looking.wake()
         for watcher in self.watchers:

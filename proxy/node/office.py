@@ -88,9 +88,16 @@ class Office:
             target, patient_until_s = self._target(to, timeout_s), began_s + timeout_s / 2
 
             def is_over() -> bool:
-                if self._replica.is_primary and (self._closing.is_set() or not self._is_able(target)):
+                if not self._replica.is_primary:
+                    return True
+                is_late = time.monotonic() > patient_until_s
+                if (
+                    self._closing.is_set()
+                    or not self._is_able(target)
+                    or (is_late and not self._is_serving(target))
+                ):
                     raise _not_taken_over()
-                return time.monotonic() > patient_until_s or not self._replica.is_primary
+                return is_late
 
             def is_drained() -> bool:
                 return not self._open_transactions(of_writers=time.monotonic() > began_s + _IDLE_S)
@@ -120,9 +127,11 @@ class Office:
 
     def _is_able(self, number: int) -> bool:
         """Whether a node could take over. Commits are refused during a transfer, even one that fails."""
+        return self._detector.answers(number) and not self._links.is_lost(number)
+
+    def _is_serving(self, number: int) -> bool:
         heard = self._reports.heard().get(number)
-        is_serving = heard is None or heard.report.is_serving
-        return is_serving and self._detector.answers(number) and not self._links.is_lost(number)
+        return heard is None or heard.report.is_serving
 
     def _transfer(self, target: int, ends_at: float) -> None:
         """Return when this node sends transactions to another. Raises OperationalError (55000)."""
@@ -179,10 +188,14 @@ class Office:
             self._replica.journal.driver.transfer_leadership(first)
 
     def _successor(self) -> int | None:
-        """Of the nodes that could be the primary, the one with most of the log, and then the healthiest."""
+        """Of the nodes that could be the primary, one that serves, has most of the log, and is the healthiest."""
         status = self._replica.journal.driver.status()
         fit = self._fit(status)
-        return max(fit, key=lambda number: (status.matches[number], fit[number].health), default=None)
+        return max(
+            fit,
+            key=lambda number: (fit[number].is_serving, status.matches[number], fit[number].health),
+            default=None,
+        )
 
     def _awaits_report(self) -> bool:
         """Whether a voter follows this node's log but is not known yet, as just after it has joined."""

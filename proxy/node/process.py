@@ -179,6 +179,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             ending.begin(server)
             sessions[0].serve(server)
             duties.office.is_serving = True
+            duties.notice_change()
 
         def end() -> None:
             """Hand over what this node does for the others."""

@@ -131,7 +131,8 @@ def _write(
     if transactions.current is None and _needs_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
     found = schema_changes.settled(context, list(footprint.distributed))  # Finishing a change takes the lock.
-    if transactions.explicit is not None and is_primary(context):
+    # One that has changed groups has the lock, or began on a replica: DDL that has it may be waiting for it there.
+    if transactions.explicit is not None and is_primary(context) and not sessions.changed:
         transactions.lock_catalog()  # DDL waits for the transaction, as on one server.
         found = schema_changes.settled(context, found)
     if context.gateway.catalog.version != transactions.definitions.admitted_version:

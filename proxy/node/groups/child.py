@@ -13,7 +13,6 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -81,7 +80,7 @@ class Child:
 
 def take_options() -> tuple[str, NodeOptions]:
     """What this process is called in logs, and started with. Ends it when the node that has started it is gone."""
-    pipe = Connection(sys.stdin.fileno(), writable=False)
+    pipe = Connection(0, writable=False)
     name, options, processes = pipe.recv()
     others = list(options.member.join)
 

@@ -90,6 +90,8 @@ class ForkServer:
 
 def _serve(requests: socket.socket, main: Callable[[], int]) -> int:
     _become(SERVER_NAME)
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, signal.SIG_DFL)
     with Path(os.devnull).open("wb") as nowhere:
         os.dup2(nowhere.fileno(), 1)
     while descriptors := socket.recv_fds(requests, 1, 1)[1]:

@@ -15,11 +15,13 @@ from functools import partial
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.groups.steps import HOME
+from duckraft.engine.running.context import Context
 from duckraft.engine.running.distributed.connections.home import is_primary
 from duckraft.engine.running.distributed.connections.sessions import groups_of, sessions_of
 from duckraft.engine.running.distributed.definitions.schema_changes import finish
-from duckraft.engine.running.distributed.transactions.deadlocks import end_deadlocks
+from duckraft.engine.running.distributed.transactions.deadlocks import RECOVERY, end_deadlocks
 from duckraft.engine.running.distributed.transactions.two_phase_commit import forget_decisions, settle_group
+from duckraft.engine.services.sessions import Client
 
 from ..repeating import Repeating
 from .condition import Condition, condition_of
@@ -38,34 +40,39 @@ class Settling:
         self, database: Database, condition: Callable[[str], Condition] = lambda _: Condition()
     ) -> None:
         self._condition = condition
-        self._session = database.session()
-        self._session.is_counted = False
         self._eager_until_s = 0.0
         self._looked_s = self._forgot_s = time.monotonic()
         self._decisions: Mapping[str, Collection[str]] = {}
-        self._repeating = Repeating("groups' prepared transactions", self._look, INTERVAL_S)
-        self._waiting = database.session()
-        self._waiting.is_counted = False
-        self._deadlocks = Repeating(
-            "groups' deadlocks", partial(end_deadlocks, self._waiting.context), DEADLOCKS_S
-        )
+        self._sessions = [database.session(Client(application=name)) for name in ("", RECOVERY, "")]
+        for session in self._sessions:
+            session.is_counted = False
+        settling, finishing, waiting = (session.context for session in self._sessions)
+        # Each in its own thread: DDL waits for the locks of prepared transactions.
+        self._recovering: list[Repeating] = []
+        self._recovering += [
+            Repeating("groups' prepared transactions", partial(self._settle, settling), INTERVAL_S),
+            Repeating("groups' definitions", partial(self._finish, finishing), INTERVAL_S),
+        ]
+        self._deadlocks = Repeating("groups' deadlocks", partial(end_deadlocks, waiting), DEADLOCKS_S)
 
     def hurry(self) -> None:
         """A process may have failed, or this node has become the primary. Returns at once."""
         self._eager_until_s = time.monotonic() + _EAGER_S
-        self._repeating.wake()
+        for one in self._recovering:
+            one.wake()
 
     def close(self) -> None:
         """End it. Closing twice is fine."""
-        self._repeating.close()
-        self._deadlocks.close()
-        self._session.close()
-        self._waiting.close()
+        for one in (*self._recovering, self._deadlocks):
+            one.close()
+        for session in self._sessions:
+            session.close()
 
-    def _look(self) -> None:
-        context, now_s = self._session.context, time.monotonic()
+    def _settle(self, context: Context) -> None:
+        now_s = time.monotonic()
         is_eager = is_primary(context) and now_s < self._eager_until_s
-        self._repeating.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
+        for one in self._recovering:
+            one.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
         if now_s < self._looked_s + _OTHERS_S and not is_primary(context):
             return
         self._looked_s, groups = now_s, groups_of(context)
@@ -74,9 +81,11 @@ class Settling:
                 found = condition_of(context.gateway) if group == HOME else self._condition(group)
                 if found.has_prepared:
                     settle_group(sessions_of(context), group, orphans=found.orphans)
-        with suppress(Error):  # A group that it needs has no primary now.
-            finish(context)
         if groups and now_s > self._forgot_s + _FORGETS_S and is_primary(context):
             self._forgot_s = now_s
             with suppress(Error):
                 self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)
+
+    def _finish(self, context: Context) -> None:
+        with suppress(Error):  # A group that it needs has no primary now.
+            finish(context)

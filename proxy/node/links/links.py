@@ -395,10 +395,14 @@ class Links:
         and would have even more to do if it were asked again and again."""
         doing = self._loop.create_task(work)
         try:
-            while not (await asyncio.wait([doing], timeout=timeout_s))[0]:
-                heard_s = None if number is None else self.last_heard_s(number)
-                if heard_s is None or time.monotonic() - heard_s > timeout_s:
+            began_s = time.monotonic()
+            while not (await asyncio.wait([doing], timeout=timeout_s / 2))[0]:
+                node = None if number is None else self._neighbours.get(number)
+                heard_s = None if node is None else node.contact.heard_at
+                if time.monotonic() - max(began_s, heard_s or began_s) >= timeout_s:
                     raise unreachable(address, "timed out")
+                if node is not None and node.link is not None:
+                    node.link.ping()  # The next regular one may come too late.
             return doing.result()
         finally:
             doing.cancel()

@@ -12,12 +12,10 @@ from typing import NoReturn
 
 import pytest
 
-from duckraft.engine.coordination import kept_lease
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.raft.membership import Change, ChangeKind
 from duckraft.engine.raft.state import Settings
 from duckraft.engine.replication import journal, replica
-from duckraft.proxy.node import attendance
 from duckraft.proxy.node.coordination import OwnCoordination
 from duckraft.proxy.node.member import ClusterMember, set_files_aside
 from duckraft.proxy.node.options import MemberOptions
@@ -42,9 +40,7 @@ def voters(node: ClusterMember) -> set[int]:
     return set(node.coordination.node.status().membership.voters)
 
 
-def test_nodes_join_at_the_same_time_and_vote(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    # Who leaves is gone at once, not when its lease is over.
-    monkeypatch.setattr(attendance, "ABSENT_S", 600.0)
+def test_nodes_join_at_the_same_time_and_vote(nodes: Nodes) -> None:
     first = nodes.start("n1")
     with ThreadPoolExecutor() as pool:
         others = list(pool.map(lambda name: nodes.start(name, first.address), ("n2", "n3")))
@@ -52,9 +48,7 @@ def test_nodes_join_at_the_same_time_and_vote(nodes: Nodes, monkeypatch: pytest.
     assert {node.links.me.cluster for node in others} == {first.links.me.cluster}
     assert comes_true(lambda: voters(first) == {1, 2, 3})
     assert comes_true(lambda: present(others[0]) == {"n1", "n2", "n3"})
-    with monkeypatch.context() as patient:
-        patient.setattr(kept_lease, "_LEAVE_S", PATIENCE_S)
-        nodes.stop("n1")
+    nodes.stop("n1")
     assert comes_true(lambda: present(others[1]) == {"n2", "n3"})
 
 

@@ -146,8 +146,9 @@ def test_no_transfer_begins_to_a_node_that_cannot_take_over(trouble):
     _steps_down(node)
     node.heard[2] = Heard(report("n2", is_serving=trouble != "stopping"), time.monotonic())
     node.links.is_lost = lambda _: trouble == "lost"
+    node.links.ask = lambda *_: [b"false"]
     with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
-        mine.hand_over(2, 600.0)
+        mine.hand_over(2, 0.1)
     assert node.successors == []
 
 
@@ -179,7 +180,7 @@ def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over
 @pytest.mark.slow
 def test_nobody_waits_long_for_a_successor_that_has_fallen_silent(monkeypatch: pytest.MonkeyPatch) -> None:
     node = Played()
-    monkeypatch.setattr(node.detector, "answers", lambda _: False)
+    monkeypatch.setattr(node.detector, "answers", lambda _: not node.successors)
     with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
         mine.hand_over(2, 600.0)
     assert node.successors == [2]

@@ -30,6 +30,8 @@ _PATIENCE_S = 1.0
 """Nobody looks for deadlocks on behalf of a statement that has run for less time."""
 _NEVER = datetime.min.replace(tzinfo=UTC)
 """A session without a transaction is never the victim."""
+RECOVERY = "duckraft recovery"
+"""The application of the session that finishes interrupted DDL. It is never the victim either."""
 _LABEL = re.compile(r"\S+/s\d+(?!\S)")
 _WAITS = (
     "SELECT one.transaction, session, application, begun_at, blocked_by"
@@ -103,9 +105,9 @@ def _waits(context: Context) -> dict[str, Waiting]:
                 for transaction, session, application, *_ in rows
                 for owner in (session, transaction or session)
             }
-            for transaction, session, _, begun_at, blockers in rows:
+            for transaction, session, application, begun_at, blockers in rows:
                 one = found.setdefault(who[session], Waiting())
-                if transaction is not None:
+                if transaction is not None and not str(application).endswith(RECOVERY):
                     one.since = min(one.since or begun_at, begun_at)
                 for blocker in blockers or ():
                     if blocker in who:
