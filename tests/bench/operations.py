@@ -32,7 +32,8 @@ _LOAD_MB = 280
 _SETTLING_S, _IDLE_S = 35, 20
 _PAYLOAD = " || ".join(f"md5(range || '{part}')" for part in range(4))
 _ROW_BYTES = 8 + 4 * 32
-PARTS = ("failover", "restart", "ddl", "reshard", "checkpoint", "ddl-kill", "cpu", "kill", "idle")
+PARTS = ("failover", "restart", "ddl", "reshard", "ddl-kill", "kill", "cpu", "checkpoint", "idle")
+"""The checkpoint is the last event: replicas are busy with their own for a while."""
 
 
 class Run:
@@ -63,6 +64,7 @@ class Run:
             self._operator.ask(
                 "ALTER TABLE account SHARD BY RANGE (id) (VALUES LESS THAN (50), (100), (150), MAXVALUE)"
             )
+            self._operator.ask("CONFIRM TASK 1")
 
     def checkpoint(self):
         self._load(self._megabytes)

@@ -77,8 +77,7 @@ def visitor(cluster: Cluster) -> Iterator[Visitor]:
 
 def process_of_group(node: Node) -> int:
     """The process that a node runs for its group."""
-    tasks = Path(f"/proc/{node.process_id}/task").glob("*/children")
-    (found,) = {int(one) for task in tasks for one in task.read_text().split()}
+    (found,) = node.group_processes()
     return found
 
 
