@@ -325,7 +325,9 @@ class Replica:
                 part = self._log.shard_log(number)
                 if part.last_sequence > part.covered:
                     with suppress(Error):  # It is tried again; what was committed is in the log.
-                        store.checkpoint(is_urgent=journal.size_bytes >= AWAITED_BYTES)
+                        self.gateway.transactions.checkpoint_shard(
+                            store, is_urgent=journal.size_bytes >= AWAITED_BYTES
+                        )
             covered, archived = self.covered(), journal.archived
             if archived is not None and journal.size_bytes < AWAITED_BYTES:  # Else a gap costs less.
                 covered = min(covered, archived)

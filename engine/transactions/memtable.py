@@ -33,6 +33,8 @@ class Memtable:
     ) -> None:
         self.cache = RowCache(number, self._query)
         self.flushes = 0
+        self.was_wanted = False
+        """Whether somebody has needed a flush during the latest checkpoint."""
         self._instance = instance
         self._number = number
         self._applied = applied
@@ -60,14 +62,16 @@ class Memtable:
         with self._lock:
             return not self._active.tables and self._frozen is None
 
-    @property
     def is_held_up(self) -> bool:
-        """Whether a flush would wait for a checkpoint."""
-        return not self._unpinned.is_set() and not self.is_empty
+        """Whether a flush would wait for a checkpoint. Asked by who needs one."""
+        is_held_up = not self._unpinned.is_set() and not self.is_empty
+        self.was_wanted |= is_held_up
+        return is_held_up
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
         """During a checkpoint, which found it empty: what is added stays out of DuckDB."""
+        self.was_wanted = False
         self._unpinned.clear()
         self.cache.is_checkpointing = True
         try:
@@ -120,13 +124,14 @@ class Memtable:
         """Bring the writes that were set aside into DuckDB, unless another thread has. Raises as `flush`."""
         with self._writing:
             if self._frozen is not None:
-                self._unpinned.wait()
+                if self.is_held_up():
+                    self._unpinned.wait()
                 is_retry, self._was_tried = self._was_tried, True
                 self._write(*self._frozen, is_retry=is_retry)
 
     def wait(self) -> None:
         """Return when a flush that is running has ended, and a checkpoint that would hold up the next."""
-        if self.is_held_up:
+        if self.is_held_up():
             self._unpinned.wait()
         with self._flushing:
             pass

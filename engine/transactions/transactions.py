@@ -44,6 +44,8 @@ CHECKPOINT_WAIT_S = 5.0
 """How long the statement CHECKPOINT waits for transactions that are in its way."""
 
 _CHECKPOINT_AGAIN_S = 0.01
+_QUIET_S = 0.25
+"""A query over groups that is still held up in another one tries again sooner than this."""
 
 CATALOG = ("catalog",)
 """The resource that statements hold whose tables must stay as they are, and exclusively those that change them."""
@@ -113,6 +115,7 @@ class Transactions:
         self.is_standby: Callable[[], bool] = lambda: False
         self._pipeline = CommitPipeline(self.gate, applying)
         self._ids = TransactionIds()
+        self._snapshot_s = 0.0
 
     @property
     def wal(self) -> Wal | None:
@@ -137,9 +140,10 @@ class Transactions:
             self.stores[number].memtable.flush()
 
     def is_held_up(self, numbers: Collection[int] | None = None) -> bool:
-        """Whether `show` would wait for a checkpoint."""
+        """Whether `show` would wait for a checkpoint. Every snapshot asks."""
+        self._snapshot_s = time.monotonic()
         return any(
-            self.stores[one].memtable.is_held_up
+            self.stores[one].memtable.is_held_up()
             for one in (list(self.stores) if numbers is None else numbers)
         )
 
@@ -184,9 +188,9 @@ class Transactions:
         Raises OperationalError, 55006, if open transactions are in the way of it for long: DuckDB writes none while one
         has changed rows, or still sees rows that were changed since it began.
         """
-        ends_at = time.monotonic() + CHECKPOINT_WAIT_S
         for store in list(self.stores.values()):
-            while not store.checkpoint(is_urgent=True) and store.log is not None:
+            ends_at = time.monotonic() + CHECKPOINT_WAIT_S
+            while not self.checkpoint_shard(store, is_urgent=True) and store.log is not None:
                 if time.monotonic() > ends_at:
                     raise OperationalError(
                         f"cannot checkpoint {alias(store.number)}: open transactions have uncommitted writes "
@@ -198,6 +202,20 @@ class Transactions:
                     )
                 interruption.check()
                 time.sleep(_CHECKPOINT_AGAIN_S)
+
+    def checkpoint_shard(self, store: ShardStore, *, is_urgent: bool) -> bool:
+        """As `ShardStore.checkpoint`, for one of a series: scans that it has held up would wait for the next one too.
+
+        So it returns only when they have their snapshots, or as much time has passed again.
+        """
+        began_s = time.monotonic()
+        is_written = store.checkpoint(is_urgent=is_urgent)
+        if is_written and store.memtable.was_wanted:
+            ended_s = time.monotonic()
+            while time.monotonic() < min(2 * ended_s - began_s, max(ended_s, self._snapshot_s) + _QUIET_S):
+                interruption.check()
+                time.sleep(_CHECKPOINT_AGAIN_S)
+        return is_written
 
     def begin(
         self,
