@@ -56,6 +56,7 @@ _TASKS_S = 2.0
 _GROUP_ALERTS_S = 60.0
 """How often the process of a group looks at the rules of alerts. Those that are urgent, its home cluster looks at."""
 _DISK_FULL = "53100"
+_PRELOADED = ("alerts", "gateway", "measuring", "planner", "results", "running", "storage", "transactions")
 SWITCH_S = 0.0005
 """After how long a busy thread of Python lets another one run. A commit goes through many short steps on several nodes:
 with Python's 5 ms, one busy session lengthens a round trip between nodes from 1 to 25 ms in one case of twenty."""
@@ -63,26 +64,9 @@ with Python's 5 ms, one busy session lengthens a round trip between nodes from 1
 log = logging.getLogger("duckraft.node")
 
 
-_PRELOADED = (
-    *(
-        "duckraft.engine.alerts",
-        "duckraft.engine.gateway",
-        "duckraft.engine.measuring",
-        "duckraft.engine.planner",
-    ),
-    *(
-        "duckraft.engine.results",
-        "duckraft.engine.running",
-        "duckraft.engine.storage",
-        "duckraft.engine.transactions",
-    ),
-    "duckraft.proxy.lines",
-)
-
-
 def preload() -> None:
     """Import what statements need: a new primary then does not keep them waiting, and forked processes share it."""
-    for name in _PRELOADED:
+    for name in (*(f"duckraft.engine.{one}" for one in _PRELOADED), "duckraft.proxy.lines"):
         for module in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
             importlib.import_module(module.name)
 

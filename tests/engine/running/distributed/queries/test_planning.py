@@ -10,6 +10,7 @@ import pytest
 
 from duckraft.engine.errors import Error
 from duckraft.engine.planner.distributed.operators import UnsupportedError
+from duckraft.engine.running.distributed.queries import planning
 from duckraft.engine.running.distributed.queries.binding import Binding
 from duckraft.engine.running.reading import appetite, memory
 from tests.engine.planner.distributed.checking import analyzed, check, misestimated
@@ -238,3 +239,12 @@ def test_a_pivot_that_does_not_list_its_values_is_explained(events: Both) -> Non
     sql = "PIVOT (SELECT kind, id FROM events WHERE id < 3) ON kind USING sum(id)"
     assert 0 < analyzed(events, sql)["bytes"] < FEW_BYTES
     assert {row[0] for row in events.session.execute(f"EXPLAIN ROUTE {sql}").fetchall()} == {"events"}
+
+
+def test_no_aggregate_states_travel_between_versions_of_duckdb(events):
+    sql = "SELECT kind, round(stddev(id)) FROM events GROUP BY kind ORDER BY kind"
+    expected = events.session.execute(sql).fetchall()
+    assert events.session.context.execution.plan.is_bound
+    with patch.object(planning, "_has_several_duckdb_versions", lambda _: True):
+        assert events.session.execute(sql).fetchall() == expected
+        assert not events.session.context.execution.plan.is_bound
