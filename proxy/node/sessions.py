@@ -125,7 +125,7 @@ class NodeSessions:
 
     def has_some(self, node: int) -> bool:
         """Whether there are open ones at a node."""
-        return bool(self._opened.get(node))
+        return not all(session.was_closed for session in list(self._opened.get(node, ())))
 
     def give_up(self, node: int) -> None:
         """Nobody is to wait for this node any longer: its sessions end as if the connection were lost."""
@@ -255,6 +255,11 @@ class NodeSession(RemoteSession):
         if isinstance(arrow, Always) and arrow.is_exact:
             return {"arrow": True}  # As nodes of earlier versions know it, too.
         return {} if arrow is None else super()._wishes(arrow)  # A node knows beforehand what it wants.
+
+    @property
+    def was_closed(self) -> bool:
+        """As `closed`, for other threads: it does not look at the connection."""
+        return super().closed
 
     @property
     def closed(self) -> bool:
