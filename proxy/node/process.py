@@ -53,8 +53,6 @@ _ROOM_S = 10.0
 _SPREAD_S = 2.0
 _MEMORY_S = 2.0
 _TASKS_S = 2.0
-_GROUP_ALERTS_S = 60.0
-"""How often the process of a group looks at the rules of alerts. Those that are urgent, its home cluster looks at."""
 _DISK_FULL = "53100"
 _PRELOADED = ("alerts", "gateway", "measuring", "planner", "results", "running", "storage", "transactions")
 SWITCH_S = 0.0005
@@ -156,7 +154,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
         else:
             archiving[0].know(member.data.replica.gateway)
             serve_condition(member.links, member.data.replica.gateway)
-            member.data.replica.gateway.alerts.often_s = _GROUP_ALERTS_S
+            member.data.replica.gateway.alerts.close()  # The metadata group has rules about the others.
             warm_up(member.data.database, allows_files=options.clients.allow_files)
 
         def begin(server: Server) -> None:

@@ -29,7 +29,8 @@ WAIT_S, DDL_S, KILL_S = 1.0, 3.0, 1.0
 IDLE_SHARE, IDLE_MB = 0.15, 900
 _FAILOVERS, _KILLS = 10, 5
 _LOAD_MB = 280
-_SETTLING_S, _IDLE_S = 35, 20
+_SETTLING_S, _IDLE_S = 30, 60
+"""Some background work comes once a minute."""
 _PAYLOAD = " || ".join(f"md5(range || '{part}')" for part in range(4))
 _ROW_BYTES = 8 + 4 * 32
 PARTS = ("failover", "restart", "ddl", "reshard", "ddl-kill", "kill", "cpu", "checkpoint", "idle")
