@@ -39,6 +39,8 @@ TRIED_FIRST = {
     Bug.CHANGE_IGNORED: 176,
     Bug.VOTE_NOT_PERSISTED: 61,
     Bug.COMMIT_AHEAD_OF_DISK: 452,
+    Bug.QUIESCES_EARLY: 93,
+    Bug.DETECTOR_IGNORED: 13,
 }
 """The seeds among them that found it last. They only save time: after a change of the simulation, the others follow."""
 
