@@ -162,7 +162,7 @@ def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypat
     )
     assert session.execute(SUM).fetchall() == [(4500,)]
     held = [int(sql.split()[-2]) for _, sql in watched.sent if sql.startswith("HOLD") and "COMMITS" in sql]
-    assert held == [3000, 4000, 4000, 0, 0, 0]
+    assert held == [1500, 3000, 4000, 0, 0, 0]
 
 
 def test_one_group_is_read_at_its_primary_unless_the_session_needs_less(session, watched) -> None:
