@@ -69,10 +69,8 @@ class Failover:
             self._drain(node, timeout_s)
         except Error:
             if was_active:
-                with (
-                    suppress(Error),
-                    interruption.undisturbed(),
-                ):  # Without a store, it was not drained either.
+                # If the store cannot be reached, the node was not drained either.
+                with suppress(Error), interruption.undisturbed():
                     self.resume(node)
             raise
 
