@@ -14,7 +14,6 @@ import signal
 import socket
 import struct
 import sys
-import time
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
@@ -27,7 +26,6 @@ _SET_CHILD_SUBREAPER = 36
 """An option of `prctl`."""
 _PROCESS_ID = struct.Struct("i")
 _ANSWER_S = 30.0
-_LOOK_S = 0.01
 
 
 class Forked:
@@ -50,8 +48,8 @@ class Forked:
 
     def wait(self) -> None:
         """Return when it has ended."""
-        while self.poll() is None:
-            time.sleep(_LOOK_S)
+        if self._code is None:
+            self._code = os.waitstatus_to_exitcode(os.waitpid(self._id, 0)[1])
 
 
 class ForkServer:

@@ -23,9 +23,8 @@ def warm_up(database: Database, *, allows_files: bool) -> None:
         database.gateway.access.keep_files_out()
     _ = database.gateway.permissions.native
     with database.gateway.asking(about_rows=False) as connection:
-        duck.rows(
-            connection, "SELECT count(*) FROM system.main.duckdb_columns()"
-        )  # Binds DuckDB's own views.
+        # Binds DuckDB's own views.
+        duck.rows(connection, "SELECT count(*) FROM system.main.duckdb_columns()")
     with Database.open(None, shards=2, threads=1) as scratch, scratch.session() as session:
         session.is_counted = False
         for sql, parameters in _REHEARSAL:
