@@ -32,12 +32,14 @@ if TYPE_CHECKING:
     from .admin.queries import Queries
     from .admin.replication import Replication
     from .admin.sharding import Sharding
+    from .admin.subscriptions import Subscriptions
     from .admin.transactions import Transactions
     from .backup.service import BackupService
     from .catalog.model import Catalog
     from .planner.cache import PlanCache
     from .running.describing import Descriptions
     from .services.cluster import PrimarySession
+    from .subscriber.service import SubscriptionService
 
 _LIMITS = "SELECT system.main.current_setting('threads'), system.main.current_setting('memory_limit')"
 
@@ -61,6 +63,8 @@ class Database:
         gateway.open_session = self._session_beside
         gateway.statistics.locate = partial(_locate, gateway)
         gateway.open_backups = lambda: self._backup_service
+        self._subscriber: SubscriptionService | None = None
+        gateway.open_subscriptions = self._subscription_service
         gateway.catalogs.on_archive = self._follow_archive
         if gateway.catalog.archive.location:
             self._follow_archive()
@@ -149,11 +153,26 @@ class Database:
             self.resume_tasks()
 
     def resume_tasks(self) -> None:
-        """Go on with those that move rows, if there are some and this is the primary. Raises errors.Error."""
+        """Go on with resharding and subscriptions, if this is the primary. Raises errors.Error."""
+        if self.catalog.subscriptions:
+            self.gateway.subscriptions.wake()
         if self.catalog.resharding.unfinished:
             from .running.resharding.runner import Runners  # Late: few databases have any.
 
             self.gateway.shared(Runners).wake()
+
+    def close_tasks(self) -> None:
+        """End the threads of both, which the next primary starts again."""
+        if self._subscriber is not None:
+            self._subscriber.close()
+        self.gateway.close_tasks()
+
+    def _subscription_service(self) -> SubscriptionService:
+        from .subscriber.service import SubscriptionService  # Late: it needs Arrow and the planner.
+
+        with self._lock:
+            self._subscriber = self._subscriber or SubscriptionService(self.gateway, self.session)
+            return self._subscriber
 
     def _follow_archive(self) -> None:
         from .backup.archiver import Archiver  # Late: few databases have an archive.
@@ -226,6 +245,13 @@ class Database:
         return Backups(self.session)
 
     @cached_property
+    def subscriptions(self) -> Subscriptions:
+        """Live mirrors of PostgreSQL publications."""
+        from .admin.subscriptions import Subscriptions
+
+        return Subscriptions(self.session)
+
+    @cached_property
     def _backup_service(self) -> BackupService:
         from .backup.service import BackupService  # Late: few databases have an archive.
 
@@ -248,7 +274,7 @@ class Database:
         if self.gateway.standby is not None:
             self.gateway.standby.close()
         self.gateway.close_alerts()  # Before the lock is taken: it may be opening a session.
-        self.gateway.close_tasks()
+        self.close_tasks()
         if self._main is not None:
             self.gateway.access.stop_following()
         with self._lock:

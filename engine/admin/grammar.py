@@ -2,6 +2,7 @@
 
     KILL SESSION 'session'                      words in capitals stand as they are; a name in quotes is a string
     SHOW SHARD OF table FOR VALUES (value [, …])    a name is an identifier; `value [, …]` are expressions
+    PUBLICATION name [, …]                      outside parentheses, a list has identifiers
     SHUTDOWN [WAIT_FOR_CLIENTS]                 what may be left out
     LOCK RESOURCE 'name' [NOWAIT | TIMEOUT 'time']  alternatives
     SHOW COMMITS [LIMIT n]                      `n` is a whole number
@@ -36,7 +37,9 @@ class _Word:
 
 @dataclass(frozen=True, slots=True)
 class _Argument:
-    """A value to be filled in. kind: `string`, `name`, `number`, `value`, `values`, `expression` or `words`."""
+    """A value to be filled in. kind: `string`, `name`, `number`, `value`, `values`, `identifiers`,
+    `expression` or `words`.
+    """
 
     name: str
     kind: str
@@ -57,7 +60,8 @@ class Arguments:
     """What a statement has filled in, by the names of the grammar.
 
     strings: of `'name'`, `= name` and `WHEN name`. names: of `name`, the parts of a qualified one. values: of
-    `name [, …]`, texts of expressions. words: those that stand there, with the words of `name …`.
+    `name [, …]`, texts of expressions, or identifiers as PostgreSQL folds them.
+    words: those that stand there, with the words of `name …`.
     starts: where each expression begins in the statement. numbers: of `n`.
     """
 
@@ -119,16 +123,17 @@ def _parse(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], lis
             nodes = []
         else:
             before = nodes[-1].text if nodes and isinstance(nodes[-1], _Word) else ""
-            nodes.append(_Argument(token, _BEHIND[before]) if before in _BEHIND else _node(token))
+            is_argument = before in _BEHIND and token.islower()
+            nodes.append(_Argument(token, _BEHIND[before]) if is_argument else _node(token, before))
     rest = tokens[1:]
     return ((_Choice((*options, tuple(nodes))),) if options else tuple(nodes)), rest
 
 
-def _node(token: str) -> _Node:
+def _node(token: str, before: str) -> _Node:
     if token.startswith("'"):
         return _Argument(token.strip("'"), "string")
     if token.endswith("[, …]"):
-        return _Argument(token.split()[0], "values")
+        return _Argument(token.split()[0], "values" if before == "(" else "identifiers")
     if token.endswith("…"):
         return _Argument(token.split()[0], "words")
     if token == "n":
@@ -156,6 +161,8 @@ def _match(nodes: Sequence[_Node], words: Words, found: Arguments, text: str) ->
                 found.strings[name] = _expression(words, _first_words(nodes[index + 1 :]), text)
             case _Argument(name, "values"):
                 found.values[name] = _values(words, text)
+            case _Argument(name, "identifiers"):
+                found.values[name] = _identifiers(words)
             case _Argument():
                 while (lexeme := words.next) is not None:
                     found.words.append(lexeme.identifier.upper())
@@ -169,6 +176,15 @@ def _number(words: Words) -> int:
     if words.next is None or re.fullmatch(r"[0-9]{1,18}", words.next.text) is None:
         raise words.error()
     return int(words.value())
+
+
+def _identifiers(words: Words) -> tuple[str, ...]:
+    """Step over a list of them. Raises ProgrammingError."""
+    found: list[str] = []
+    while not found or words.take(","):
+        is_quoted = words.next is not None and words.next.kind is Kind.QUOTED
+        found.append(words.name() if is_quoted else words.name().lower())
+    return tuple(found)
 
 
 def _chosen(options: Sequence[tuple[_Node, ...]], words: Words) -> tuple[_Node, ...]:

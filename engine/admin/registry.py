@@ -32,6 +32,7 @@ from .commands import (
     shards,
     show,
     standby,
+    subscriptions,
 )
 
 _HELP_COLUMNS = tuple(
@@ -84,6 +85,7 @@ COMMANDS: tuple[Command, ...] = (
     *cluster.COMMANDS,
     *backups.COMMANDS,
     *standby.COMMANDS,
+    *subscriptions.COMMANDS,
     *alerts.COMMANDS,
     *access.COMMANDS,
     *elsewhere.COMMANDS,

@@ -229,6 +229,28 @@ OF_ALL: tuple[AlertRule, ...] = (
         "standby replay is failing: {value}",
     ),
     AlertRule(
+        "subscription_behind",
+        "(SELECT max(lag_s) FROM duckraft.subscriptions WHERE state <> 'disabled') > 60",
+        30 * _S,
+        Level.WARNING,
+        "subscription lag is {value} s",
+    ),
+    AlertRule(
+        "subscription_failing",
+        "(SELECT string_agg(name || ' (' || error || ')', ', ' ORDER BY name) FROM duckraft.subscriptions"
+        " WHERE state IN ('retrying', 'stopped')) IS NOT NULL",
+        30 * _S,
+        Level.ERROR,
+        "subscriptions are failing: {value}",
+    ),
+    AlertRule(
+        "subscription_retains_wal",
+        "(SELECT max(retained_bytes) // 1000000 FROM duckraft.subscriptions) > 5000",
+        1 * _MIN,
+        Level.ERROR,
+        "a subscription makes its publisher retain {value} MB of WAL",
+    ),
+    AlertRule(
         "certificate_ending",
         f"(SELECT string_agg({_CERTIFICATE}, ', ' ORDER BY valid_until, node, purpose) FROM duckraft.all_certificates"
         f" WHERE epoch(valid_until) - epoch(now()) < least(30 * 86400, {_LIFETIME_S} / 5)) IS NOT NULL",

@@ -19,6 +19,7 @@ from ..archive.objects import Objects
 from ..archive.timeline import BaseBackup, Segment, Timeline, shown, timelines
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
+from ..catalog.subscriptions import of_copy
 from ..errors import DataError, OperationalError
 from ..lazy import dataclass
 from ..storage import interruption
@@ -150,7 +151,10 @@ def restore(
         off = replace(catalog.archive, location="", timeline="")
         restored = Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
         # Last: now it is a database.
-        CatalogStore(path).create(amend(replace(catalog, archive=off, position=0, standby=None), restored))
+        copy = replace(
+            catalog, archive=off, position=0, standby=None, subscriptions=of_copy(catalog.subscriptions)
+        )
+        CatalogStore(path).create(amend(copy, restored))
     return restored
 
 

@@ -37,6 +37,7 @@ from .model import (
 )
 from .resharding import Resharding
 from .standby import Source
+from .subscriptions import Subscription
 from .uncommitted import Image, Level, Uncommitted
 
 _T = TypeVar("_T")
@@ -80,6 +81,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
         **({} if catalog.uncommitted is None else {"uncommitted": _uncommitted_to_json(catalog.uncommitted)}),
         **({"archive": _to_json(catalog.archive)} if catalog.archive != ArchiveSettings() else {}),
         **({} if catalog.standby is None else {"standby": _to_json(catalog.standby)}),
+        **({"subscriptions": _to_json(catalog.subscriptions)} if catalog.subscriptions else {}),
     }
 
 
@@ -106,6 +108,7 @@ def catalog_from_json(value: Any) -> Catalog:
         uncommitted=_uncommitted_from_json(value["uncommitted"]) if "uncommitted" in value else None,
         archive=_from_json(ArchiveSettings, value["archive"]) if "archive" in value else ArchiveSettings(),
         standby=_from_json(Source, value["standby"]) if "standby" in value else None,
+        subscriptions=_from_json(tuple[Subscription, ...], _list_if_there(value, "subscriptions")),
     )
 
 
@@ -136,7 +139,7 @@ def _uncommitted_from_json(value: Any) -> Uncommitted:
 
 
 def _to_json(value: Any) -> Any:
-    """A unique key, or a value of `resharding.py`, `archiving.py` or `standby.py`: an object of its fields."""
+    """A dataclass of plain values and tuples, as an object of its fields."""
     if isinstance(value, Table):
         return table_to_json(value)
     if is_dataclass(value):

@@ -21,6 +21,7 @@ from ..types import Column, quote_identifier, quote_string
 from .archiving import ArchiveSettings
 from .resharding import Resharding
 from .standby import Source
+from .subscriptions import ORIGINS, Subscription
 from .uncommitted import Uncommitted
 
 if TYPE_CHECKING:
@@ -336,6 +337,13 @@ class Catalog:
     uncommitted: Uncommitted | None = None
     archive: ArchiveSettings = field(default_factory=ArchiveSettings)
     standby: Source | None = None
+    subscriptions: tuple[Subscription, ...] = ()
+
+    def mirrors(self) -> dict[tuple[str, str], Subscription]:
+        """By key, the tables that only a subscription may change, each with that or, if all do, one of them."""
+        return {
+            key: one for one in self.subscriptions for key in (ORIGINS, *(table.key for table in one.tables))
+        }
 
     @property
     def hiding_files(self) -> set[int]:

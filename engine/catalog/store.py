@@ -54,7 +54,10 @@ anybody change; and of one in which a role has the right BACKUP."""
 FORMAT_WITH_DISTRIBUTED_RULES = 12
 """That of a database with keys or triggers that use distributed tables, which earlier programs would not enforce."""
 
-NEWEST_FORMAT = FORMAT_WITH_DISTRIBUTED_RULES
+FORMAT_WITH_SUBSCRIPTIONS = 13
+"""That of a database with subscriptions, which earlier programs would forget while their slots retain WAL."""
+
+NEWEST_FORMAT = FORMAT_WITH_SUBSCRIPTIONS
 
 
 class CatalogStore:
@@ -181,6 +184,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
+    if catalog.subscriptions:
+        return FORMAT_WITH_SUBSCRIPTIONS
     if catalog.grouped and _has_distributed_rules(catalog):
         return FORMAT_WITH_DISTRIBUTED_RULES
     has_right = any(Right.BACKUP in role.system for role in catalog.access.roles.values())

@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from ..services.merged_logs import MergedLogs
     from ..services.server import ServerControl
     from ..services.standby import StandbyControl
+    from ..services.subscriptions import SubscriptionControl
     from ..transactions.commit_log import ClusterLog
 
 T = TypeVar("T")
@@ -115,6 +116,8 @@ class Gateway:
         """Opens one more session on this database; set by whoever has sessions."""
         self.open_backups: Callable[[], Backups] | None = None
         """Gives what works with the archive; set by whoever has sessions."""
+        self.open_subscriptions: Callable[[], SubscriptionControl] | None = None
+        """Gives what runs them; set by whoever has sessions."""
         self.certificates: dict[str, tuple[Certificate, ...]] = {}
         """Those that are in use with `clients`, and with other `nodes`; set by whoever has read them."""
         self.close_tasks: Callable[[], None] = lambda: None
@@ -279,6 +282,13 @@ class Gateway:
         if self.open_backups is None:
             raise InternalError("archive requested from a database without sessions")
         return self.open_backups()
+
+    @property
+    def subscriptions(self) -> SubscriptionControl:
+        """What mirrors PostgreSQL's publications."""
+        if self.open_subscriptions is None:
+            raise InternalError("subscriptions requested from a database without sessions")
+        return self.open_subscriptions()
 
     def close_alerts(self) -> None:
         """Look at no rules any more, also if somebody still asks for them."""

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from ..services.groups import GroupState
     from ..services.server import Listener
     from ..services.standby import StandbyStatus
+    from ..services.subscriptions import SubscriptionStatus
     from ..transactions.memtable import Memtable
 
 
@@ -145,6 +146,17 @@ def _of_standby(figure: Callable[[StandbyStatus], float]) -> Callable[[Gateway],
         is_primary = gateway.cluster is None or gateway.cluster.is_primary
         status = gateway.standby.status() if gateway.standby is not None and is_primary else None
         return [] if status is None else alone(figure(status))
+
+    return read
+
+
+def _of_subscriptions(figure: Callable[[SubscriptionStatus], float | None]) -> Callable[[Gateway], Readings]:
+    """Reads a figure of each subscription, on the node that runs them."""
+
+    def read(gateway: Gateway) -> Readings:
+        has_some = gateway.catalog.subscriptions and gateway.makes_changes
+        statuses = gateway.subscriptions.statuses() if has_some else ()
+        return [((one.name,), value) for one in statuses if (value := figure(one)) is not None]
 
     return read
 
@@ -293,6 +305,27 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         MetricKind.GAUGE,
         "1 while standby replay fails, else 0.",
         _of_standby(lambda status: status.trouble is not None),
+    ),
+    Metric(
+        "duckraft_subscription_lag_seconds",
+        MetricKind.GAUGE,
+        "Lag of a subscription behind its publisher.",
+        _of_subscriptions(lambda status: status.lag_s),
+        ("subscription",),
+    ),
+    Metric(
+        "duckraft_subscription_retained_bytes",
+        MetricKind.GAUGE,
+        "WAL that the publisher retains for a subscription.",
+        _of_subscriptions(lambda status: status.retained_bytes),
+        ("subscription",),
+    ),
+    Metric(
+        "duckraft_subscription_failing",
+        MetricKind.GAUGE,
+        "1 while a subscription is retrying or has stopped, else 0.",
+        _of_subscriptions(lambda status: status.state in ("retrying", "stopped")),
+        ("subscription",),
     ),
     Metric(
         "duckraft_certificate_left_seconds",

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 _OF_ARCHIVE = ("archive_stale", "archive_failing", "archive_gap", "backup_overdue")
 _OF_STANDBY = ("standby_behind", "standby_failing")
+_OF_SUBSCRIPTIONS = ("subscription_behind", "subscription_failing", "subscription_retains_wal")
 _OF_GROUPS = ("group_without_primary", "group_replica_missing", "group_replication_lag", "group_disk_full")
 _OF_AILMENTS = ("disk_full", "memory_low", "node_unwell")
 _SLIGHT_S = 1.0
@@ -33,6 +34,8 @@ def moot_alerts(gateway: Gateway) -> set[str]:
         moot.update(_OF_ARCHIVE)
     if not gateway.catalog.standby:
         moot.update(_OF_STANDBY)
+    if not gateway.catalog.subscriptions:
+        moot.update(_OF_SUBSCRIPTIONS)
     groups = gateway.groups
     if groups is None or not groups.names() or (gateway.makes_changes and groups.are_untroubled()):
         moot.update(_OF_GROUPS, _of_transactions(gateway))  # Else those in groups count, too.

@@ -26,7 +26,15 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
         raise registry.incomplete(sql)
     if parameters is not None:
         raise ProgrammingError(f"{' '.join(command.words)} takes no parameters", sqlstate="42P02")
-    arguments = command.grammar.parse(sql)
+    try:
+        arguments = command.grammar.parse(sql)
+    except ProgrammingError as error:
+        if statement.object_kind != "SUBSCRIPTION":
+            raise
+        # The word at which it fails may be the connection string, or a part of it.
+        raise ProgrammingError(
+            "syntax error", sqlstate="42601", position=error.position, hint=error.hint
+        ) from None
     own = context.connections.transactions
     context.wants_arrow = None  # What the command asks is for itself, and its own rows are values.
     call = Call(

@@ -81,6 +81,8 @@ class Context:
 
     subscribe: Callable[[Context, Statement, Parameters], Result]
     """Runs SUBSCRIBE, which needs higher layers; set by the session."""
+    is_subscriber = False
+    """Whether it applies a subscription, and so may change mirrored tables."""
     group_ddl: GroupDdl | None = None
     """Set by the coordinator while DDL that affects distributed tables runs."""
     moved_rows: tuple[Transaction | None, RowBuffer] | None = None

@@ -24,7 +24,18 @@ from ..storage.rows import HANDED_IN
 from ..system_tables.filling import system_tables_in
 from ..system_tables.protection import check_target
 from ..types import Column, Parameters
-from . import administering, explaining, fencing, local, locks, settings, switches, truncating, uncommitted
+from . import (
+    administering,
+    explaining,
+    fencing,
+    local,
+    locks,
+    mirrors,
+    settings,
+    switches,
+    truncating,
+    uncommitted,
+)
 from .configuring import dependencies, on_commit, paths
 from .context import Context
 from .defining import definitions
@@ -395,6 +406,8 @@ def _check(context: Context, statement: Statement) -> None:
 
 
 def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    if context.gateway.catalog.subscriptions and _MAY_TAKE_AWAY.match(statement.written):
+        mirrors.check_ddl(context, statement)
     if _REPLACES_BY_ITSELF.match(statement.written) and not parameters:
         from .resharding.replacing import replace_online
 

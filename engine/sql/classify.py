@@ -97,7 +97,7 @@ _OF_CLUSTERS = {"SET": "CLUSTER", "RESET": "CLUSTER", "ALTER": "NODE"}
 """First words of DuckDB's that begin an admin command with these behind them."""
 
 _OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
-"""First words that begin an admin command with REPLICATION GROUP behind them."""
+"""First words that begin an admin command with REPLICATION GROUP or SUBSCRIPTION behind them."""
 
 _OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
 """First words that begin an admin command with ALERT behind them, or with GLOBAL ALERT_WEBHOOK."""
@@ -172,7 +172,7 @@ CATALOG_LISTS = frozenset(
         *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
         *("ADVICE", "SHARD_LOAD", "NODE_LOAD"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
-        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY"),
+        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY", "SUBSCRIPTIONS"),
     }
 )
 """What SHOW lists, besides SLOW QUERIES and what DuckDB's SHOW does; the registry of admin commands has the same."""
@@ -195,7 +195,7 @@ OF_THE_MOMENT = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
-        *("archive", "backups", "certificates", "standby"),
+        *("archive", "backups", "certificates", "standby", "subscriptions"),
     }
 )
 """Lists of what goes on now, whatever a transaction sees, and whatever other nodes have committed."""
@@ -222,6 +222,8 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN)
     if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
         return Classified(StatementKind.ADMIN, object_kind="GROUP")
+    if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:2]] == ["SUBSCRIPTION"]:
+        return Classified(StatementKind.ADMIN, object_kind="SUBSCRIPTION")
     if first in ("CREATE", "DROP") and [lexeme.upper for lexeme in lexemes[1:2]] == ["DATABASE"]:
         return Classified(StatementKind.ADMIN, object_kind="DATABASE")
     if first in _OF_ALERTS and _is_about_alerts(lexemes):

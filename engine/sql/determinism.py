@@ -15,7 +15,7 @@ from typing import Any
 
 from ..lazy import dataclass
 from ..types import Parameters
-from .lexer import Kind, Lexeme, significant
+from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 
 
@@ -211,7 +211,7 @@ def without_instants(text: str) -> str:
 
 def _is_steady(lexemes: Sequence[Lexeme], own: frozenset[str]) -> bool:
     """Whether nothing in a text could have another value another time."""
-    listed = _before_column_list(lexemes)
+    listed = _before_column_list(lexemes) | _of_value_lists(lexemes)
     opened: list[str] = []
     for index, lexeme in enumerate(lexemes):
         kind, text = lexeme.kind, lexeme.text
@@ -259,6 +259,21 @@ def _is_known(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
     if after is not None and after.kind is Kind.STRING:
         return upper in _BEFORE_STRING or upper in TYPES
     return True
+
+
+def _of_value_lists(lexemes: Sequence[Lexeme]) -> set[int]:
+    """The indexes of SELECT and `unnest` in `IN (SELECT unnest(…))`, which is a set of values and reads no table."""
+    found: set[int] = set()
+    for at, lexeme in enumerate(lexemes):
+        if (
+            lexeme.upper == "SELECT"
+            and at > 1
+            and (lexemes[at - 2].upper, lexemes[at - 1].text) == ("IN", "(")
+        ):
+            end = matching_parenthesis(list(lexemes), at - 1) or at
+            calls = {index for index in range(at, end) if lexemes[index].upper == "UNNEST"}
+            found |= {at, *calls} if calls else set()
+    return found
 
 
 def _is_parameter(lexeme: Lexeme | None) -> bool:

@@ -25,6 +25,7 @@ from . import (
     settings,
     standby,
     statements,
+    subscriptions,
     tasks,
 )
 from .table import SystemTable
@@ -45,6 +46,7 @@ OF_THIS_NODE: dict[str, SystemTable] = {
         *balancing.TABLES,
         *backups.TABLES,
         *standby.TABLES,
+        *subscriptions.TABLES,
         *alerts.TABLES,
         *statements.TABLES,
         *metrics.TABLES,

@@ -42,6 +42,8 @@ NAMES: Mapping[str, str] = {
     "standby-saved": "a standby has saved a catalog of its source; it is not in force, nor is a pending change made",
     "standby-defined": "a standby's shards have made a pending change; its catalog says that they may not have",
     "standby-promoted": "the catalog is a standby's no longer; what the source had half done is as it was",
+    "subscription-applied": "a subscription has written a batch or a copy, and not committed it",
+    "subscription-committed": "it has committed; the publisher has not been told",
     "migration-copied": "per-shard logs have been copied to a new WAL, which is not in force yet",
     "migration-deleting": "the new WAL is in force; a file of the per-shard logs is about to be deleted",
     "recovery-replayed": "a shard has replayed the WAL; the database is not open yet",

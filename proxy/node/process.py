@@ -145,7 +145,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             share = MemoryShare(member.data.replica.gateway, processes)
             running.callback(Repeating("memory share", share.adjust, _MEMORY_S).close)
         if options.member.cluster is None:
-            running.callback(lambda: member.data.database.gateway.close_tasks())
+            running.callback(lambda: member.data.database.close_tasks())
             tasks = Repeating("tasks", member.data.database.resume_tasks, _TASKS_S)
             running.callback(tasks.close)
             duties.watchers.append(tasks.wake)  # Statements may be waiting at the fence of one.

@@ -9,8 +9,10 @@ import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
+
+import psutil
 
 from tests.clients.programs import check_allowed, missing
 
@@ -24,36 +26,76 @@ def is_installed() -> bool:
     return bool(_PROGRAMS) and (os.geteuid() != 0 or _unprivileged() is not None)
 
 
+class PrivateServer:
+    """address: as libpq takes it. data: its directory."""
+
+    def __init__(self, directory: Path, user: str | None, settings: Sequence[str]) -> None:
+        with socket.socket() as free:
+            free.bind(("127.0.0.1", 0))
+            self.port = free.getsockname()[1]
+        self.address = f"host=127.0.0.1 port={self.port} user=postgres dbname=postgres"
+        self.data, self._log, self._user = directory / "data", directory / "log", user
+        more = " ".join(f"-c {one}" for one in settings)
+        self._options = f"-c listen_addresses=127.0.0.1 -p {self.port} -k {directory} {more}"
+        self._run("initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "-N")
+
+    def start(self) -> None:
+        self._run("pg_ctl", "-w", "-o", self._options, "-l", str(self._log), "start")
+
+    def stop(self, mode: str = "immediate") -> None:
+        if (self.data / "postmaster.pid").exists():
+            self._run("pg_ctl", "-w", "-m", mode, "stop")
+
+    def kill(self) -> None:
+        """SIGKILL, to all its processes."""
+        postmaster = psutil.Process(int((self.data / "postmaster.pid").read_text().split()[0]))
+        postmaster.suspend()  # It would start new ones.
+        processes = [postmaster, *postmaster.children()]
+        for process in processes:
+            with suppress(psutil.NoSuchProcess):
+                process.kill()
+        psutil.wait_procs(processes, 60)
+        (self.data / "postmaster.pid").unlink()
+
+    def _run(self, program: str, *arguments: str) -> None:
+        subprocess.run(
+            [_PROGRAMS[-1].with_name(program), "-D", self.data, *arguments],
+            user=self._user,
+            cwd="/",
+            check=True,
+            stdout=subprocess.DEVNULL,
+            stdin=subprocess.DEVNULL,
+            timeout=120,
+        )
+
+
 @contextmanager
-def private_server(settings: Sequence[str] = ()) -> Iterator[str]:
-    """A new, empty server, stopped at the end; gives its address as libpq takes it. settings: such as `fsync=off`."""
+def running_server(settings: Sequence[str] = ()) -> Iterator[PrivateServer]:
+    """A new, empty server, stopped at the end. settings: such as `fsync=off`."""
     check_allowed("PostgreSQL")
     if not is_installed():
         missing("PostgreSQL")
-    programs = _PROGRAMS[-1].parent
     user = _unprivileged() if os.geteuid() == 0 else None
     # Not below a test's own directory, into which only root may look.
     directory = Path(tempfile.mkdtemp(prefix="postgresql-"))
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
     try:
         if user is not None:
             shutil.chown(directory, user)
-        data = directory / "data"
-        options = f"-c listen_addresses=127.0.0.1 -p {port} -k {directory} {' '.join(f'-c {one}' for one in settings)}"
-        control = [str(programs / "pg_ctl"), "-D", str(data), "-w"]
-        _run(
-            [str(programs / "initdb"), "-D", str(data), "-U", "postgres", "-A", "trust", "-E", "UTF8", "-N"],
-            user,
-        )
-        _run([*control, "-o", options, "-l", str(directory / "log"), "start"], user)
+        server = PrivateServer(directory, user, settings)
+        server.start()
         try:
-            yield f"host=127.0.0.1 port={port} user=postgres dbname=postgres"
+            yield server
         finally:
-            _run([*control, "-m", "immediate", "stop"], user)
+            server.stop()
     finally:
         shutil.rmtree(directory, ignore_errors=True)
+
+
+@contextmanager
+def private_server(settings: Sequence[str] = ()) -> Iterator[str]:
+    """The address of a `running_server`."""
+    with running_server(settings) as server:
+        yield server.address
 
 
 def _unprivileged() -> str | None:
@@ -63,15 +105,3 @@ def _unprivileged() -> str | None:
         except KeyError:
             continue
     return None
-
-
-def _run(command: list[str], user: str | None) -> None:
-    subprocess.run(
-        command,
-        user=user,
-        cwd="/",
-        check=True,
-        stdout=subprocess.DEVNULL,
-        stdin=subprocess.DEVNULL,
-        timeout=60,
-    )

@@ -23,6 +23,7 @@ from ...archive.changes import Change, Changes
 from ...archive.objects import Objects
 from ...archive.timeline import Timeline, timelines
 from ...catalog.standby import Place, Source, no_standby
+from ...catalog.subscriptions import of_copy
 from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError, as_error
 from ...forking import stays_here
 from ...gateway.gateway import Gateway
@@ -250,7 +251,7 @@ def _take_over(gateway: Gateway) -> None:
     Raises errors.Error.
     """
     transactions, catalog = gateway.transactions, gateway.catalog
-    promoted = replace(catalog.next_version(), standby=None)
+    promoted = replace(catalog.next_version(), standby=None, subscriptions=of_copy(catalog.subscriptions))
     # First all that has to be so when the first session comes to change something.
     for sequence in catalog.sequences:
         gateway.sequences.pass_block(sequence)

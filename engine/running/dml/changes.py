@@ -18,6 +18,7 @@ from ...sql.within import changes_within
 from ...storage.returning import WantsExact
 from ...system_tables.filling import fill_system_tables
 from ...types import Parameters
+from .. import mirrors
 from ..context import Context
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
@@ -45,6 +46,8 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
         if not has_steps(context, statement):
             with keys_drawn(context, statement) as keyed:
                 result = _run(context, keyed, parameters)
+            if context.is_subscriber:
+                return result  # Known shapes skip the check of mirrored tables.
             accept(context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped)
             if not context.has_own_macros:
                 context.gateway.shared(WriteShapes).learn(sql, parameters)
@@ -112,6 +115,8 @@ def _run(
     with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
         transaction.check_may_write(statement.kind.value.upper())
         targets = context.gateway.shared(WriteTargets).of(statement, parameters)
+        for target in targets:
+            mirrors.check_write(context, target.table)
         targets = narrowed(context, statement, parameters, targets)
         if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.gateway, context.client):
             targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)

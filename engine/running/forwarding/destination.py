@@ -97,6 +97,7 @@ DEFINITIONS = frozenset(
 )
 """Kinds that change the catalog."""
 
+_ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION"})
 _LISTS_OF_CATALOG = frozenset({"tables", "shards", "columns", "statistics", "users", "roles", "grants"})
 """System tables that tell what nodes share; the others tell of nodes, most of all when these have lost each other."""
 
@@ -148,7 +149,7 @@ class Destinations:
         """Where one statement runs. Raises ProgrammingError for one that is misspelt."""
         sql = statement.text
         place = _PLACES[statement.kind]
-        if statement.object_kind in ("ALERT", "GROUP", "ARCHIVE") and statement.kind is StatementKind.ADMIN:
+        if statement.object_kind in _ADMINISTERED_AT_PRIMARY and statement.kind is StatementKind.ADMIN:
             return (
                 Destination.PRIMARY
             )  # Whose rules are everybody's, and who looks at them; as it knows all tables.
@@ -160,7 +161,11 @@ class Destinations:
         if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
             return Destination.HERE
         match statement.kind:
-            case StatementKind.SHOW_CATALOG if statement.object_kind in ("archive", "standby"):
+            case StatementKind.SHOW_CATALOG if statement.object_kind in (
+                "archive",
+                "standby",
+                "subscriptions",
+            ):
                 # The primary sends, or follows. A transaction is not to begin there only for that.
                 is_alone = context.connections.transactions.explicit is None
                 return Destination.PRIMARY if is_alone else Destination.HERE

@@ -1,0 +1,144 @@
+"""CREATE, ALTER and DROP SUBSCRIPTION, in PostgreSQL's syntax.
+
+They are for superusers: a connection string can reach any host, and name files and credentials of the server.
+Leaves to others: doing it (`services/subscriptions.py`), that it comes to the primary (`running/forwarding`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from ...errors import Notice, NotSupportedError, ProgrammingError
+from ...results.result import Result
+from ...services.subscriptions import NewSubscription, SubscriptionControl
+from ...sql.words import Words
+from ..command import Call, Command
+
+_GROUP = "Subscriptions"
+_WITHOUT_EFFECT = ("binary", "streaming", "synchronous_commit", "disable_on_error")
+"""Options that only tune PostgreSQL's own subscriber."""
+_TRUTHS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
+
+
+def _control(call: Call) -> SubscriptionControl:
+    verb = " ".join(call.arguments.words[:2])
+    if call.in_transaction:
+        raise ProgrammingError(
+            f"{verb} cannot run inside a transaction block",
+            sqlstate="25001",
+            hint="COMMIT or ROLLBACK first.",
+        )
+    if call.is_read_only:
+        raise ProgrammingError(f"cannot execute {verb} in a read-only transaction", sqlstate="25006")
+    return call.gateway.subscriptions
+
+
+def _name(call: Call) -> str:
+    *schema, name = call.arguments.names["name"]
+    if schema:
+        raise ProgrammingError("subscription name cannot be schema-qualified", sqlstate="42601")
+    return name.lower()
+
+
+def _user(call: Call) -> str:
+    member = call.gateway.sessions.find(call.session)
+    return "" if member is None else member.client.user
+
+
+def _options(call: Call, known: Collection[str]) -> dict[str, str]:
+    options = {}
+    for text in call.arguments.values.get("option", ()):
+        words = Words(text, "")
+        try:
+            name = words.name().lower()
+            options[name] = words.value() if words.take("=") else "true"
+            words.finish()
+        except ProgrammingError:  # Without its text, which may be a misplaced password.
+            raise ProgrammingError("syntax error in a subscription parameter", sqlstate="42601") from None
+        if name not in known:
+            raise NotSupportedError(
+                f'subscription parameter "{name}" is not supported here',
+                hint=f"The parameters are: {', '.join(known)}.",
+            )
+    return options
+
+
+def _truth(options: dict[str, str], name: str) -> bool:
+    if (found := _TRUTHS.get(options.get(name, "true").lower())) is None:
+        raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
+    return found
+
+
+def _create(call: Call) -> Result:
+    options = _options(call, ("copy_data", "enabled", "create_slot", "slot_name", *_WITHOUT_EFFECT))
+    if options.get("slot_name", "").lower() == "none":
+        raise NotSupportedError("a new subscription needs a replication slot", hint="Omit slot_name = NONE.")
+    new = NewSubscription(
+        _name(call),
+        call.arguments.strings["conninfo"],
+        tuple(dict.fromkeys(call.arguments.values["publication"])),
+        _truth(options, "copy_data"),
+        _truth(options, "enabled"),
+        _truth(options, "create_slot"),
+        options.get("slot_name", ""),
+    )
+    call.tell(_control(call).create(new, _user(call)))
+    return Result((), "CREATE SUBSCRIPTION")
+
+
+def _alter(call: Call) -> Result:
+    control, name = _control(call), _name(call)
+    match call.arguments.words[2]:
+        case "ENABLE" | "DISABLE" as word:
+            control.set_enabled(name, is_enabled=word == "ENABLE")
+        case "REFRESH":
+            copy_data = _truth(_options(call, ("copy_data",)), "copy_data")
+            call.tell(control.refresh(name, _user(call), copy_data=copy_data))
+        case "CONNECTION":
+            control.set_connection(name, call.arguments.strings["conninfo"])
+        case _:
+            control.release_slot(name)
+    return Result((), "ALTER SUBSCRIPTION")
+
+
+def _drop(call: Call) -> Result:
+    control, name = _control(call), _name(call)
+    if "EXISTS" in call.arguments.words and all(
+        one.name != name for one in call.gateway.catalog.subscriptions
+    ):
+        call.tell([Notice(f'subscription "{name}" does not exist, skipping')])
+    else:
+        call.tell(control.drop(name))
+    return Result((), "DROP SUBSCRIPTION")
+
+
+COMMANDS = (
+    Command(
+        "CREATE SUBSCRIPTION name CONNECTION 'conninfo' PUBLICATION publication [, …] [WITH (option [, …])]",
+        "[Mirror](mirroring.md) the tables of PostgreSQL publications. For superusers.",
+        "CREATE SUBSCRIPTION shop CONNECTION 'host=/run/missing dbname=shop' PUBLICATION everything",
+        _GROUP,
+        run=_create,
+        refused="08001",
+        is_for_superusers=True,
+    ),
+    Command(
+        "ALTER SUBSCRIPTION name {ENABLE | DISABLE | REFRESH PUBLICATION [WITH (option [, …])]"
+        " | CONNECTION 'conninfo' | SET (SLOT_NAME = NONE)}",
+        "Resume or pause a subscription, adopt the publisher's current tables, change the connection, or give up the "
+        "slot without dropping it. For superusers.",
+        "ALTER SUBSCRIPTION shop REFRESH PUBLICATION",
+        _GROUP,
+        run=_alter,
+        refused="42704",
+        is_for_superusers=True,
+    ),
+    Command(
+        "DROP SUBSCRIPTION [IF EXISTS] name",
+        "Drop a subscription and its replication slot. Its tables stay and become writable. For superusers.",
+        "DROP SUBSCRIPTION IF EXISTS shop",
+        _GROUP,
+        run=_drop,
+        is_for_superusers=True,
+    ),
+)

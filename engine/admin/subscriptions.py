@@ -1,0 +1,101 @@
+"""`db.subscriptions`: live mirrors of PostgreSQL publications.
+
+Promises: each method is a statement, so it works on any node of a cluster. All raise errors.Error.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+from ..errors import OperationalError, ProgrammingError, QueryCanceledError
+from ..services.subscriptions import SubscriptionStatus
+from ..types import quote_identifier, quote_string
+from .hosts import Open, execute_alone
+
+_POLL_S = 0.05
+
+
+class Subscriptions:
+    """Safe for threads. open_session: opens a session for one statement."""
+
+    def __init__(self, open_session: Open) -> None:
+        self._open = open_session
+
+    def create(
+        self,
+        name: str,
+        connection: str,
+        publications: str | Sequence[str],
+        *,
+        copy_data: bool = True,
+        enabled: bool = True,
+        create_slot: bool = True,
+        slot_name: str | None = None,
+    ) -> None:
+        """Begin to mirror publications. connection: a libpq connection string or URL. It returns before the copy."""
+        names = [publications] if isinstance(publications, str) else publications
+        slot = "" if slot_name is None else f", slot_name = {quote_string(slot_name)}"
+        execute_alone(
+            self._open,
+            f"CREATE SUBSCRIPTION {quote_identifier(name)} CONNECTION {quote_string(connection)}"
+            f" PUBLICATION {', '.join(map(quote_identifier, names))}"
+            f" WITH (copy_data = {copy_data}, enabled = {enabled}, create_slot = {create_slot}{slot})",
+        )
+
+    def enable(self, name: str) -> None:
+        """Resume, also after an error."""
+        self._alter(name, "ENABLE")
+
+    def disable(self, name: str) -> None:
+        """Pause. The publisher retains WAL meanwhile."""
+        self._alter(name, "DISABLE")
+
+    def refresh(self, name: str, *, copy_data: bool = True) -> None:
+        """Add and release tables as the publications have them now, and copy again those that could not be followed."""
+        self._alter(name, f"REFRESH PUBLICATION WITH (copy_data = {copy_data})")
+
+    def set_connection(self, name: str, connection: str) -> None:
+        """Reach the same publisher by other parameters, such as a new password."""
+        self._alter(name, f"CONNECTION {quote_string(connection)}")
+
+    def drop(self, name: str, *, if_exists: bool = False) -> None:
+        """Drop a subscription and its replication slot. Its tables stay."""
+        execute_alone(self._open, f"DROP SUBSCRIPTION {'IF EXISTS ' * if_exists}{quote_identifier(name)}")
+
+    def statuses(self) -> list[SubscriptionStatus]:
+        """Of all subscriptions, by name."""
+        return [
+            SubscriptionStatus(*row) for row in execute_alone(self._open, "SHOW SUBSCRIPTIONS").fetchall()
+        ]
+
+    def status(self, name: str) -> SubscriptionStatus:
+        """Of one."""
+        for status in self.statuses():
+            if status.name == name.lower():
+                return status
+        raise ProgrammingError(f'subscription "{name}" does not exist', sqlstate="42704")
+
+    def wait(self, name: str, timeout_s: float | None = None) -> SubscriptionStatus:
+        """Return when queries see all that the publisher had committed before this call.
+
+        Raises OperationalError (55000) if the subscription is disabled or stops, and QueryCanceledError after the time.
+        """
+        began_s = time.monotonic()
+        while True:
+            waited_s, status = time.monotonic() - began_s, self.status(name)
+            if status.state in ("stopped", "disabled"):
+                reason = f": {status.error}" if status.error else ""
+                raise OperationalError(
+                    f'subscription "{name}" is {status.state}{reason}', sqlstate="55000", hint=status.hint
+                )
+            if status.state == "streaming" and status.lag_s is not None and status.lag_s < waited_s:
+                return status
+            if timeout_s is not None and waited_s >= timeout_s:
+                raise QueryCanceledError(
+                    f'subscription "{name}" has not caught up in time', detail=status.error
+                )
+            time.sleep(_POLL_S)
+
+    def _alter(self, name: str, action: str) -> None:
+        execute_alone(self._open, f"ALTER SUBSCRIPTION {quote_identifier(name)} {action}")

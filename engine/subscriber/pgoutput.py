@@ -1,0 +1,147 @@
+"""The messages of PostgreSQL's `pgoutput` plugin, protocol version 1, and of the stream that carries them.
+
+That version sends a transaction only after its commit, in one piece; the source spills large ones to its own disk.
+"""
+
+from __future__ import annotations
+
+import struct
+from enum import Enum
+from typing import NamedTuple, TypeAlias
+
+
+class Unchanged(Enum):
+    """An out-of-line (TOAST) value that an UPDATE has left alone, and that is not sent."""
+
+    VALUE = "u"
+
+
+UNCHANGED = Unchanged.VALUE
+
+Values: TypeAlias = tuple[bytes | Unchanged | None, ...]
+"""A row, as UTF-8 text."""
+
+
+class Begin(NamedTuple):
+    """commit_lsn: where the transaction's commit record starts."""
+
+    commit_lsn: int
+
+
+class Commit(NamedTuple):
+    """end_lsn: where that record ends. time_us: since 1970, by the source's clock."""
+
+    end_lsn: int
+    time_us: int
+
+
+class Relation(NamedTuple):
+    """The columns of the rows of a table from here on."""
+
+    oid: int
+    columns: tuple[str, ...]
+
+
+class Change(NamedTuple):
+    """An INSERT has no old row, a DELETE no new one. An UPDATE has an old one if its replica identity has changed.
+
+    is_full: whether the old row has all its values, rather than only its key.
+    """
+
+    oid: int
+    is_insert: bool
+    old: Values | None
+    new: Values | None
+    is_full: bool = False
+
+
+class Truncate(NamedTuple):
+    oids: tuple[int, ...]
+
+
+class Keepalive(NamedTuple):
+    """lsn: all transactions that committed before it have been sent."""
+
+    lsn: int
+    wants_reply: bool
+
+
+Message: TypeAlias = Begin | Commit | Relation | Change | Truncate | Keepalive
+
+_EPOCH_US = 946_684_800_000_000
+"""2000-01-01, from which PostgreSQL counts."""
+_BODY = 26
+"""Behind the header of XLogData, and the kind of the message in it."""
+_uint16, _uint32 = struct.Struct("!H").unpack_from, struct.Struct("!I").unpack_from
+_INSERT, _UPDATE, _DELETE, _BEGIN, _COMMIT, _RELATION, _TRUNCATE = b"IUDBCRT"
+_KEEPALIVE, _NEW, _FULL, _TEXT, _NULL = b"kNOtn"
+
+
+def decode(data: bytes) -> Message | None:
+    """One message of the stream; None for those about types and origins, which change nothing."""
+    if data[0] == _KEEPALIVE:
+        lsn, _, wants_reply = struct.unpack_from("!Qq?", data, 1)
+        return Keepalive(lsn, wants_reply)
+    kind = data[_BODY - 1]
+    if kind in (_INSERT, _UPDATE, _DELETE):
+        (oid,), which = _uint32(data, _BODY), data[_BODY + 4]
+        first, end = _values(data, _BODY + 5)
+        if which == _NEW:
+            return Change(oid, kind == _INSERT, None, first)
+        new = _values(data, end + 1)[0] if kind == _UPDATE else None
+        return Change(oid, False, first, new, which == _FULL)
+    if kind == _BEGIN:
+        return Begin(*struct.unpack_from("!Q", data, _BODY))
+    if kind == _COMMIT:
+        end_lsn, time_us = struct.unpack_from("!9xQq", data, _BODY)
+        return Commit(end_lsn, time_us + _EPOCH_US)
+    if kind == _RELATION:
+        return _relation(data)
+    if kind == _TRUNCATE:
+        (count,) = _uint32(data, _BODY)
+        return Truncate(struct.unpack_from(f"!{count}I", data, _BODY + 5))
+    return None
+
+
+def status_update(received_lsn: int, durable_lsn: int, now_us: int) -> bytes:
+    """Tells the source which WAL it may remove, and asks for a keepalive."""
+    return struct.pack("!cQQQq?", b"r", received_lsn, durable_lsn, durable_lsn, now_us - _EPOCH_US, True)
+
+
+def lsn_text(lsn: int) -> str:
+    """As PostgreSQL writes it."""
+    return f"{lsn >> 32:X}/{lsn & 0xFFFFFFFF:X}"
+
+
+def parse_lsn(text: str) -> int:
+    """The inverse of `lsn_text`."""
+    high, _, low = text.partition("/")
+    return int(high, 16) << 32 | int(low, 16)
+
+
+def _values(data: bytes, at: int) -> tuple[Values, int]:
+    (count,) = _uint16(data, at)
+    at += 2
+    values: list[bytes | Unchanged | None] = []
+    for _ in range(count):
+        kind = data[at]
+        if kind == _TEXT:
+            start = at + 5
+            at = start + _uint32(data, at + 1)[0]
+            values.append(data[start:at])
+        else:
+            values.append(None if kind == _NULL else UNCHANGED)
+            at += 1
+    return tuple(values), at
+
+
+def _relation(data: bytes) -> Relation:
+    at = data.index(0, data.index(0, _BODY + 4) + 1) + 2  # Behind its schema, name and replica identity.
+    (count,) = _uint16(data, at)
+    at += 2
+    names = []
+    for _ in range(count):
+        end = data.index(0, at + 1)
+        names.append(data[at + 1 : end].decode())
+        at = end + 9  # Behind its type and modifier.
+    return Relation(_uint32(data, _BODY)[0], tuple(names))
