@@ -339,11 +339,9 @@ class Catalog:
     standby: Source | None = None
     subscriptions: tuple[Subscription, ...] = ()
 
-    def mirrors(self) -> dict[tuple[str, str], Subscription]:
-        """By key, the tables that only a subscription may change, each with that or, if all do, one of them."""
-        return {
-            key: one for one in self.subscriptions for key in (ORIGINS, *(table.key for table in one.tables))
-        }
+    def subscription_of(self, key: tuple[str, str]) -> Subscription | None:
+        """The one that alone may change a table; for that of the origins, any."""
+        return next((one for one in self.subscriptions if key in one.keys or key == ORIGINS), None)
 
     @property
     def hiding_files(self) -> set[int]:

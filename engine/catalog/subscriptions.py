@@ -86,6 +86,11 @@ class Subscription:
     error: str = ""
     hint: str = ""
     failed_oid: int = 0
+    keys: frozenset[tuple[str, str]] = field(init=False, repr=False, compare=False)
+    """Of its tables. Every write asks."""
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "keys", frozenset(table.key for table in self.tables))
 
     @property
     def is_active(self) -> bool:

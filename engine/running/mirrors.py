@@ -1,11 +1,10 @@
-"""Keeps everybody but its subscription from changing a mirrored table. Both checks raise errors.Error.
+"""Keeps everybody but its subscription from changing a mirrored table. The checks raise errors.Error.
 
 Indexes, comments, privileges and resharding change no rows, and stay allowed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
@@ -19,13 +18,18 @@ from ..sql.target import name_of_target
 
 if TYPE_CHECKING:
     from ..catalog.model import Table
+    from ..catalog.subscriptions import Subscription
     from .context import Context
+
+
+def guard_of(context: Context, table: Table) -> Subscription | None:
+    """The subscription that keeps the session from writing to a table."""
+    return None if context.is_subscriber else context.gateway.catalog.subscription_of(table.key)
 
 
 def check_write(context: Context, table: Table) -> None:
     """Before DML, also that of a trigger or a foreign key."""
-    catalog = context.gateway.catalog
-    if catalog.subscriptions and not context.is_subscriber and (owner := catalog.mirrors().get(table.key)):
+    if (owner := guard_of(context, table)) is not None:
         raise OperationalError(
             f'cannot write to table "{table.name}", which subscription "{owner.name}" maintains',
             sqlstate="55000",
@@ -36,14 +40,14 @@ def check_write(context: Context, table: Table) -> None:
 def check_ddl(context: Context, statement: Statement) -> None:
     """Before CREATE, ALTER and DROP. Columns may be altered while the subscription is disabled or has stopped."""
     catalog = context.gateway.catalog
-    if not catalog.subscriptions or context.is_subscriber or statement.is_temporary:
+    if context.is_subscriber or statement.is_temporary:
         return
-    mirrors, words = catalog.mirrors(), [lexeme.upper for lexeme in significant(statement.text)]
+    words = [lexeme.upper for lexeme in significant(statement.text)]
     keeps_table = statement.kind is StatementKind.ALTER and ("RENAME", "TO") not in pairwise(words)
-    for key in _keys(context, statement, mirrors):
-        if (owner := mirrors.get(key)) is None:
+    for key in _keys(context, statement):
+        if (owner := catalog.subscription_of(key)) is None:
             continue
-        can_be_allowed = keeps_table and any(table.key == key for table in owner.tables)
+        can_be_allowed = keeps_table and key in owner.keys
         if owner.is_active or not can_be_allowed:
             raise ProgrammingError(
                 f'cannot {words[0].lower()} this object because subscription "{owner.name}" maintains table "{key[1]}"',
@@ -54,13 +58,15 @@ def check_ddl(context: Context, statement: Statement) -> None:
             )
 
 
-def _keys(
-    context: Context, statement: Statement, mirrors: Iterable[tuple[str, str]]
-) -> list[tuple[str, str]]:
+def _keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
     """Of the tables that a statement may alter, drop, replace, or give a trigger."""
     kind, what, name = statement.kind, statement.object_kind, name_of_target(statement.text)
     if kind is StatementKind.DROP and what == "SCHEMA":
-        return [key for key in mirrors if name and key[0] == folded(name[-1])]
+        return [
+            table.key
+            for table in context.gateway.catalog.listed_tables()
+            if name and table.key[0] == folded(name[-1])
+        ]
     if kind is StatementKind.DROP and what == "TABLE":
         names = dropped_names(statement.text) or [name or ("",)]
     elif kind is StatementKind.ALTER or (kind, what) == (StatementKind.CREATE_DEFINITION, "TRIGGER"):

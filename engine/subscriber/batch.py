@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 
 from ..catalog.subscriptions import MirroredTable
 from ..errors import Error, invariant
+from ..testing import crashpoints
 from . import origins, pgoutput, schema
 from .applier import Applier
 from .changes import KeyedChanges, KeylessChanges
@@ -89,14 +90,16 @@ class Batch:
                     self._changed[oid] = self._tables[oid]
                     self._tables[oid].clear(is_truncated=True)
 
-    def flush(self) -> None:
-        """Write all changes into the transaction, which is open afterwards."""
+    def flush(self, origin: Origin | None = None) -> None:
+        """Write all changes into the transaction, which is open afterwards. origin: where they end, if it is to commit."""
         if not self._is_verified:
             self._verify()
             self._is_verified = True
         if not self._is_begun:
-            origins.begin(self._session, self._name, self.origin)
+            origins.begin(self._session, self._name, self.origin, origin or self.origin)
             self._is_begun = True
+        elif origin is not None:
+            origins.advance(self._session, self._name, self.origin, origin)
         for table in self._changed.values():
             with about(self._name, table.mirrored):
                 if table.is_truncated:
@@ -108,8 +111,10 @@ class Batch:
     def commit(self, origin: Origin) -> None:
         """Commit all changes, and the position at which they end."""
         invariant(self.is_whole and origin.lsn >= self.origin.lsn, "a batch must end between transactions")
-        self.flush()
-        origins.commit(self._session, self._name, origin)
+        self.flush(origin)
+        crashpoints.reach("subscription-applied")
+        origins.commit(self._session)
+        crashpoints.reach("subscription-committed")
         self.origin, self._is_begun = origin, False
 
     def _change(self, table: _Table, change: pgoutput.Change, size: int) -> None:

@@ -87,13 +87,10 @@ class Connection:
                 while size > 0:
                     messages.append(data)
                     size, data = get(1)
-                if messages:
-                    yield messages
+                yield messages
                 if size < 0:
                     break
-                if not self._receive(0):
-                    yield []
-                    self._receive(_WAIT_MS)
+                self._receive(0 if messages else _WAIT_MS)
             self._finish()
 
     def put(self, message: bytes) -> None:
@@ -114,14 +111,13 @@ class Connection:
         while self._pq.flush():
             self._receive(1)
 
-    def _receive(self, timeout_ms: int) -> bool:
-        """Read what has arrived; whether the socket had anything."""
+    def _receive(self, timeout_ms: int) -> None:
         self._check()
-        poll = select.poll()
-        poll.register(self._pq.socket, select.POLLIN)
-        is_ready = bool(poll.poll(timeout_ms))
-        self._pq.consume_input()  # TLS may hold bytes that the socket no longer shows.
-        return is_ready
+        if timeout_ms:
+            poll = select.poll()
+            poll.register(self._pq.socket, select.POLLIN)
+            poll.poll(timeout_ms)
+        self._pq.consume_input()  # Also after a timeout: TLS may hold bytes that the socket no longer shows.
 
     def _result(self) -> PGresult | None:
         while self._pq.is_busy():

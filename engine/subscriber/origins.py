@@ -32,10 +32,10 @@ def create(session: LocalSession, name: str, lsn: int) -> None:
     if session.context.gateway.catalog.table(*ORIGINS) is None:
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {ORIGINS[0]}").close()
         session.execute(
-            f"CREATE TABLE {_TABLE} (subscription VARCHAR PRIMARY KEY, lsn UBIGINT, generation BIGINT,"
-            " as_of TIMESTAMPTZ) REFERENCE ON ALL NODES"
+            f"CREATE TABLE {_TABLE} (subscription VARCHAR PRIMARY KEY, lsn BIGINT, generation BIGINT,"
+            " as_of_us BIGINT) SHARD BY HASH (subscription) SHARDS 1 ON ALL NODES"
         ).close()
-    session.execute(f"INSERT OR REPLACE INTO {_TABLE} VALUES (?, ?, 0, NULL)", [name, lsn]).close()
+    session.execute(f"INSERT OR REPLACE INTO {_TABLE} VALUES (?, ?, 0, 0)", [name, lsn]).close()
 
 
 def drop(session: LocalSession, name: str) -> None:
@@ -48,7 +48,7 @@ def drop(session: LocalSession, name: str) -> None:
 
 def read(session: LocalSession, name: str) -> Origin:
     """It locks the row, and so waits for a batch whose outcome a failover has left open."""
-    query = f"SELECT lsn, generation, coalesce(epoch_us(as_of), 0) FROM {_TABLE} WHERE subscription = ? FOR UPDATE"
+    query = f"SELECT lsn, generation, as_of_us FROM {_TABLE} WHERE subscription = ? FOR UPDATE"
     has_table = session.context.gateway.catalog.table(*ORIGINS) is not None
     for row in session.execute(query, [name]).fetchall() if has_table else ():
         return Origin(*row)
@@ -59,20 +59,24 @@ def read(session: LocalSession, name: str) -> Origin:
     )
 
 
-def begin(session: LocalSession, name: str, expected: Origin) -> None:
-    """Begin the transaction of a batch, unless another worker has applied one since."""
+def begin(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
+    """Begin the transaction of a batch, and lock its origin. new: where it will end, as far as that is known."""
     session.execute("BEGIN").close()
-    if read(session, name) != expected:
+    advance(session, name, expected, new)
+
+
+def advance(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
+    """Change the origin, unless another worker has."""
+    result = session.execute(
+        f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ? WHERE subscription = ? AND lsn = ? AND generation = ?",
+        [new.lsn, new.generation, new.as_of_us, name, expected.lsn, expected.generation],
+    )
+    if result.rowcount != 1:
         raise SerializationError("another node has advanced the subscription")
 
 
-def commit(session: LocalSession, name: str, origin: Origin) -> None:
-    """Commit that transaction, durably enough to confirm the slot: on a majority, even in an asynchronous cluster."""
-    session.execute(
-        f"UPDATE {_TABLE} SET lsn = $2, generation = $3, as_of = make_timestamp($4::BIGINT) AT TIME ZONE 'UTC'"
-        " WHERE subscription = $1",
-        [name, origin.lsn, origin.generation, origin.as_of_us],
-    ).close()
+def commit(session: LocalSession) -> None:
+    """Commit the batch durably enough to confirm the slot: on a majority, even in an asynchronous cluster."""
     if (transaction := session.context.connections.transactions.explicit) is not None:
         transaction.modes.add(ON_MOST_NODES)
     if session.execute("COMMIT").tag != "COMMIT":

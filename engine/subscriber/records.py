@@ -39,6 +39,4 @@ def _publish(gateway: Gateway, name: str, subscription: Subscription | None) -> 
         catalog, subscriptions=tuple(one for _, one in sorted(by_name.items()) if one is not None)
     )
     if changed.subscriptions != catalog.subscriptions:
-        # Cached plans of writes are not checked again, so they must expire when a table becomes a mirror.
-        is_same = changed.mirrors().keys() == catalog.mirrors().keys()
-        gateway.catalogs.publish(changed if is_same else changed.next_version())
+        gateway.catalogs.publish(changed)

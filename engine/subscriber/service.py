@@ -165,8 +165,7 @@ class SubscriptionService:
     ) -> Sequence[Notice]:
         """Make the subscription's tables those of its publications, and clear its error."""
         planned = self._planned(subscription, connection, copy_data=copy_data)
-        known = {table.key for table in subscription.tables}
-        added = [table for table in planned.tables if table.key not in known]
+        added = [table for table in planned.tables if table.key not in subscription.keys]
         created: list[MirroredTable] = []
         try:
             for table in added:
@@ -183,7 +182,7 @@ class SubscriptionService:
                 if session.context.connections.transactions.explicit is not None:
                     session.execute("ROLLBACK").close()
                 for table in created:
-                    if table.key not in self._gateway.catalog.mirrors():
+                    if self._gateway.catalog.subscription_of(table.key) is None:
                         session.execute(f"DROP TABLE {schema.sql_name(table)}").close()
             raise
         if planned.tables:
@@ -220,7 +219,7 @@ class SubscriptionService:
                 return table
             # Its old definition stays until the copy, which has to know what to change.
             return replace(table, source=replace(table.source, oid=now.oid), generation=generation)
-        if (other := catalog.mirrors().get(key)) is not None:
+        if (other := catalog.subscription_of(key)) is not None:
             raise ProgrammingError(
                 f'table "{now.name}" is already mirrored by subscription "{other.name}"', sqlstate="42710"
             )

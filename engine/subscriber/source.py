@@ -21,6 +21,8 @@ from .connection import Connection, SourceError
 from .pgoutput import lsn_text, parse_lsn
 
 _OLDEST_VERSION, _WITH_GENERATED_COLUMNS = 130000, 180000
+_COALESCE_S = 0.01
+"""Waking for each transaction of a busy source would cost more than decoding it."""
 _RELEASE_S = 5.0
 """How long the source may take to notice that the connection which used a slot is closed."""
 
@@ -250,10 +252,13 @@ def copy_rows(connection: Connection, table: SourceTable) -> Iterator[list[bytes
 def stream(connection: Connection, slot: str, publications: Sequence[str], lsn: int) -> Iterator[list[bytes]]:
     """The messages of the transactions that commit from an LSN on."""
     names = quote_string(",".join(map(quote_identifier, publications)))
-    yield from connection.copy_out(
+    for messages in connection.copy_out(
         f"START_REPLICATION SLOT {quote_identifier(slot)} LOGICAL {lsn_text(lsn)}"
         f" (proto_version '1', publication_names {names})"
-    )
+    ):
+        yield messages
+        if not messages:
+            time.sleep(_COALESCE_S)
     raise SourceError("the publisher has ended the replication stream", sqlstate="08006")
 
 

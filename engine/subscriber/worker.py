@@ -17,7 +17,6 @@ from functools import partial
 from ..catalog.subscriptions import MirroredTable, SourceTable, Subscription
 from ..errors import Error, InternalError, QueryCanceledError
 from ..gateway.gateway import Gateway
-from ..testing import crashpoints
 from ..threads import start_thread
 from . import copy_text, origins, pgoutput, records, schema, source
 from .applier import Applier
@@ -30,10 +29,10 @@ from .sessions import LocalSession, OpenSession, subscriber_session
 
 log = logging.getLogger("duckraft.subscriptions")
 
-GATHER_S = 0.2
-"""After a commit, changes are gathered for at least this long: a batch costs much the same whatever its size."""
-_GATHER_MAX_S = 1.0
-"""And for at most this long, while there is a backlog."""
+INTERVAL_S = 0.4
+"""Batches begin at most this often: one costs much the same whatever its size."""
+_BACKLOG_SHARE, _BACKLOG_MAX_S = 0.25, 10.0
+"""While messages keep arriving, a batch takes them for this share of the lag, so that it works off a backlog."""
 SAMPLE_S = 1.0
 IDLE_S = 10.0
 """How often a position without changes is stored, the source's catalog compared, and an unused slot looked at."""
@@ -145,7 +144,7 @@ class _Attempt:
         self._ready = [table for table in subscription.tables if table.generation <= origin.generation]
         self._pending = [table for table in subscription.tables if table.generation > origin.generation]
         self._batch = Batch(session, self._name, origin, self._ready, self._verify)
-        self._sampled_at_s = self._verified_at_s = self._committed_at_s = float("-inf")
+        self._sampled_at_s = self._verified_at_s = float("-inf")
 
     def run(self) -> None:
         """Copy the tables that await it; if there are none, apply changes until an error is raised."""
@@ -171,21 +170,28 @@ class _Attempt:
     # Changes
 
     def _apply(self, connection: Connection) -> None:
-        batch = self._batch
+        batch, began_at_s, ended_at_s = self._batch, float("-inf"), time.monotonic()
         for is_drained, wants_reply in self._boundaries(connection):
-            waited_s = time.monotonic() - self._committed_at_s
+            now_s = time.monotonic()
             if batch.has_changes:
-                is_due = waited_s >= (GATHER_S if is_drained else _GATHER_MAX_S)
+                is_full = is_drained or now_s - ended_at_s >= self._backlog_s()
+                is_due = is_full and now_s - began_at_s >= INTERVAL_S
             else:
                 self._progress.reach(batch.lsn)
                 self._progress.error = None
                 # A source that shuts down asks for a reply until all that it has sent is confirmed.
-                is_due = batch.lsn > batch.origin.lsn and waited_s >= (GATHER_S if wants_reply else IDLE_S)
+                is_due = batch.lsn > batch.origin.lsn and now_s - began_at_s >= (
+                    INTERVAL_S if wants_reply else IDLE_S
+                )
             if is_due:
                 self._commit(batch.lsn, batch.origin.generation)
                 self._confirm(connection)
-            if time.monotonic() - self._verified_at_s >= IDLE_S:
+                began_at_s, ended_at_s = now_s, time.monotonic()
+            if now_s - self._verified_at_s >= IDLE_S:
                 self._verify()
+
+    def _backlog_s(self) -> float:
+        return min(INTERVAL_S + _BACKLOG_SHARE * (self._progress.lag_s or 0), _BACKLOG_MAX_S)
 
     def _boundaries(
         self, connection: Connection, before_lsn: int | None = None
@@ -215,12 +221,9 @@ class _Attempt:
 
     def _commit(self, lsn: int, generation: int) -> None:
         batch, progress = self._batch, self._progress
-        batch.flush()
-        crashpoints.reach("subscription-applied")
         batch.commit(Origin(lsn, generation, max(batch.time_us, progress.time_at(lsn))))
-        crashpoints.reach("subscription-committed")
         progress.reach(lsn, batch.origin.as_of_us)
-        progress.lsn, progress.error, self._committed_at_s = lsn, None, time.monotonic()
+        progress.lsn, progress.error = lsn, None
 
     def _confirm(self, connection: Connection) -> None:
         connection.put(

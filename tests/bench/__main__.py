@@ -23,6 +23,7 @@ from . import (
     larger,
     load,
     memory,
+    mirror,
     nodes,
     oltp,
     operations,
@@ -65,6 +66,7 @@ def main() -> None:
 
 
 main.add_command(analytics.tpcds)
+main.add_command(mirror.mirror)
 main.add_command(oltp.oltp)
 main.add_command(operations.operations)
 main.add_command(upgrade.upgrade)

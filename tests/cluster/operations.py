@@ -110,13 +110,15 @@ class Operator:
 
 
 @contextmanager
-def operated(folder, nodes, program=node, *, crashes=True, **options):
+def operated(folder, nodes, program=node, *, crashes=True, detached=False, **options):
     """An `Operator` of a new cluster, which has groups if it has more than three nodes. crashes: at crash points."""
     armed = folder / "armed"
     armed.mkdir()
     cluster = Cluster(folder, nodes, program, **options)
     for one in cluster.nodes.values() if crashes else ():
         one.environment[crashpoints.VARIABLE] = f"@{armed}"
+    for one in cluster.nodes.values():
+        one.is_detached = detached
     with cluster:
         operator = Operator(cluster, armed)
         if nodes > 3:

@@ -129,6 +129,8 @@ class Node:
         command = [sys.executable, "-m", "duckraft.shell", *program(place)]
         self._command = command if disk is None else disk.inside(command)
         self._process: subprocess.Popen[bytes] | None = None
+        self.is_detached = False
+        """Whether it has a session of its own, as a service does. Linux divides the processors among sessions."""
         self.environment: dict[str, str] = {}
         """Beside that of this process."""
 
@@ -160,7 +162,12 @@ class Node:
             # Else each life of each process would begin by compiling all of the program.
             environment.pop("PYTHONDONTWRITEBYTECODE", None)
             self._process = subprocess.Popen(
-                self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
+                self._command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=environment,
+                start_new_session=self.is_detached,
             )
 
     def kill(self) -> None:

@@ -46,8 +46,6 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
         if not has_steps(context, statement):
             with keys_drawn(context, statement) as keyed:
                 result = _run(context, keyed, parameters)
-            if context.is_subscriber:
-                return result  # Known shapes skip the check of mirrored tables.
             accept(context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped)
             if not context.has_own_macros:
                 context.gateway.shared(WriteShapes).learn(sql, parameters)

@@ -20,7 +20,7 @@ def postgresql():
 
 @pytest.fixture
 def publisher(postgresql, monkeypatch):
-    monkeypatch.setattr(worker, "GATHER_S", 0.02)
+    monkeypatch.setattr(worker, "INTERVAL_S", 0.02)
     monkeypatch.setattr(worker, "SAMPLE_S", 0.05)
     name, server = f"d{uuid.uuid4().hex}", Publisher(postgresql.address)
     server.run(f"CREATE DATABASE {name}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -70,7 +71,8 @@ def test_a_table_without_a_key_keeps_its_duplicates(mirror):
 def test_other_replica_identities(mirror):
     mirror.subscribe(
         "CREATE TABLE whole (id int PRIMARY KEY, v int); ALTER TABLE whole REPLICA IDENTITY FULL;"
-        "CREATE TABLE coded (id int PRIMARY KEY, code text NOT NULL); CREATE UNIQUE INDEX i ON coded (code) INCLUDE (id);"
+        "CREATE TABLE coded (id int PRIMARY KEY, code text NOT NULL);"
+        "CREATE UNIQUE INDEX i ON coded (code) INCLUDE (id);"
         "ALTER TABLE coded REPLICA IDENTITY USING INDEX i; CREATE TABLE listed (path int[] PRIMARY KEY, v int);"
         "CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); ALTER TABLE deferred REPLICA IDENTITY FULL;"
         "INSERT INTO whole VALUES (1, 1), (2, 2); INSERT INTO coded VALUES (1, 'a'), (2, 'b');"
@@ -120,9 +122,10 @@ def test_row_filters_and_column_lists(mirror):
 @pytest.mark.parametrize(
     "layout",
     [
-        "(id BIGINT PRIMARY KEY, owner INT, v VARCHAR NOT NULL, note VARCHAR DEFAULT 'mine') SHARD BY HASH (id) SHARDS 2",
+        "(id BIGINT PRIMARY KEY, owner INT, v VARCHAR NOT NULL, note VARCHAR DEFAULT 'mine') SHARD BY HASH (id)",
         "(v VARCHAR, id INT PRIMARY KEY, owner INT, note VARCHAR DEFAULT 'mine') SHARD BY HASH (owner)",
-        "(id INT, owner INT, v VARCHAR, note VARCHAR DEFAULT 'mine') SHARD BY RANGE (owner) (VALUES LESS THAN (2), MAXVALUE)",
+        "(id INT, owner INT, v VARCHAR, note VARCHAR DEFAULT 'mine')"
+        " SHARD BY RANGE (owner) (VALUES LESS THAN (2), MAXVALUE)",
         "(id INT PRIMARY KEY, owner INT, v VARCHAR, note VARCHAR DEFAULT 'mine') REFERENCE",
     ],
     ids=["hash", "other key", "no key", "reference"],
@@ -147,36 +150,40 @@ def test_readers_see_only_whole_transactions_of_any_size(mirror, monkeypatch):
     """The subscription begins, and a table is added to it, in the middle of the transfers."""
     monkeypatch.setattr(batch, "BUFFER_BYTES", 20_000)
     tables = "".join(
-        f"CREATE TABLE {name} (id int PRIMARY KEY, v int); INSERT INTO {name} SELECT g, 0 FROM generate_series(1, 300) g;"
+        f"CREATE TABLE {name} (id int PRIMARY KEY, v int);"
+        f"INSERT INTO {name} SELECT g, 0 FROM generate_series(1, 300) g;"
         for name in "abc"
     )
     mirror.publisher.run(tables)
-    sums, is_over = [], False
+    sums, is_over, turns = [], False, threading.Semaphore(0)
 
     def transfer():
         with mirror.publisher.connect() as connection:
-            while not is_over:
-                first = random.choice([1, 299, 300])
+            while (
+                turns.acquire() and not is_over
+            ):  # Paced by the reader, or such small buffers would fall behind.
+                first = random.choice([1, 298, 299, 300])
                 connection.execute(
                     "".join(f"UPDATE {name} SET v = v + 1 WHERE id >= {first};" for name in "abc")
                 )
-                connection.execute("SELECT pg_sleep(0.05)")
 
     def read(names):
         (row,) = mirror.rows("SELECT " + ", ".join(f"(SELECT sum(v) FROM {name})" for name in names))
         sums.append(row)
+        turns.release()
         return len({one for one in sums if len(one) == len(names) and None not in one}) > 3
 
     with ThreadPoolExecutor(1) as pool:
         writer = pool.submit(transfer)
         try:
             mirror.subscribe(published="TABLE a, b")
-            assert until(lambda: read("ab"), PATIENCE_S, 0.01)
+            assert until(lambda: read("ab"), PATIENCE_S, 0.2)
             mirror.publisher.run("ALTER PUBLICATION p ADD TABLE c")
             mirror.rows("ALTER SUBSCRIPTION s REFRESH PUBLICATION")
-            assert until(lambda: read("abc"), PATIENCE_S, 0.01)
+            assert until(lambda: read("abc"), PATIENCE_S, 0.2)
         finally:
             is_over = True
+            turns.release()
         writer.result()
     assert all(row[0] == row[1] and row[-1] in (row[0], None) for row in sums)
     mirror.check("a", "b", "c")

@@ -30,6 +30,7 @@ from ....transactions.row_cache import INEXACT, page_of
 from ....transactions.transaction import State, Transaction
 from ....transactions.write_set import UNKNOWN, WriteSet
 from ....types import Parameters, Row
+from ... import mirrors
 from ...context import Context
 from ...reading.memory import limit_bytes
 from ..drawn_values import keys_drawn
@@ -162,6 +163,12 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
         return "the session has macros or settings that may change its meaning"
     if plan.columns and (context.kept or _needs_arrow(context, plan, sql)):
         return "the session wants the result in a form that only DuckDB gives"
+    if (
+        context.gateway.catalog.subscriptions
+        and plan.verb != "SELECT"
+        and mirrors.guard_of(context, plan.table.table)
+    ):
+        return "a subscription maintains the table"
     transactions = context.connections.transactions
     watches = transactions.shared.watches
     if watches.all and plan.verb != "SELECT" and watches.covers(plan.table.table.key):

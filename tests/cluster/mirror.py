@@ -1,0 +1,124 @@
+"""pgbench on a real PostgreSQL, mirrored into real nodes, for tests and benchmarks."""
+
+from __future__ import annotations
+
+import subprocess
+import threading
+import time
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+
+from duckraft.engine.admin.subscriptions import Subscriptions
+from duckraft.engine.errors import Error
+from duckraft.engine.types import quote_string
+from duckraft.proxy.client import connect_remote
+from tests.clients.programs import program
+from tests.engine.subscriber.publisher import Publisher
+
+from .processes import PATIENCE_S
+
+TABLES = {
+    "pgbench_accounts": "aid, bid, abalance, filler::text",
+    "pgbench_branches": "bid, bbalance",
+    "pgbench_tellers": "tid, bid, tbalance",
+    "pgbench_history": "tid, bid, aid, delta, mtime::text",
+}
+_SUMS = """
+    SELECT (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(bbalance) FROM pgbench_branches),
+        (SELECT sum(tbalance) FROM pgbench_tellers), (SELECT sum(delta) FROM pgbench_history)
+"""
+_NEWEST = "SELECT epoch(max(mtime)) FROM pgbench_history"
+SETTINGS = ("wal_level=logical", "timezone=UTC")
+
+
+def initialize(address, scale):
+    """Create pgbench's tables, and publish them as `p`."""
+    command = [program("pgbench"), "-i", "-q", "-I", "dtGvp", "-s", str(scale), address]
+    subprocess.run(command, check=True, capture_output=True)
+    Publisher(address).run("CREATE PUBLICATION p FOR ALL TABLES")
+
+
+def subscribe(node, address):
+    node.ask(f"CREATE SUBSCRIPTION s CONNECTION {quote_string(address)} PUBLICATION p")
+
+
+def wait(node, timeout_s=10 * PATIENCE_S):
+    """Return when subscription `s` has all that is committed now."""
+    with connect_remote(node.place.url_for(PATIENCE_S)) as database:
+        return Subscriptions(database.session).wait("s", timeout_s)
+
+
+def differing_tables(node, address, tables=TABLES):
+    """Those whose count or checksum of all rows is not the publisher's, once the mirror has caught up."""
+    wait(node)
+    found = []
+    for name, columns in tables.items():
+        digits = f"substr(md5(concat_ws(',', {columns})), 1, 8)"
+        here = node.ask(f"SELECT count(*), sum(('0x' || {digits})::BIGINT) FROM {name}")
+        there = Publisher(address).run(f"SELECT count(*), sum(('x' || {digits})::bit(32)::int8) FROM {name}")
+        found += [name] * (here != there)
+    return found
+
+
+@contextmanager
+def _repeating(step):
+    is_over = threading.Event()
+
+    def run():
+        while not is_over.is_set():
+            step(is_over)
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        thread.join()
+
+
+def running_pgbench(address, *options):
+    """While the block runs, so does pgbench: again, if it loses its server."""
+    command = [program("pgbench"), "-n", "-c", "8", "-M", "prepared", "-T", "3600", *options, address]
+
+    def run(is_over):
+        with subprocess.Popen(
+            command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True
+        ) as process:
+            while not is_over.wait(0.2) and process.poll() is None:
+                pass
+            process.kill()
+
+    return _repeating(run)
+
+
+@dataclass
+class Readings:
+    """sums: of the four tables, each time. lags_s: the age of the newest transfer when a query had returned it."""
+
+    sums: list = field(default_factory=list)
+    lags_s: list = field(default_factory=list)
+
+    @property
+    def unequal(self):
+        """An empty history has no sum, while the balances have 0."""
+        return [row for row in self.sums if len({one or 0 for one in row}) > 1]
+
+
+@contextmanager
+def reading(node, pause_s=0.4):
+    """The `Readings` of a client of a node, which goes on after any error."""
+    readings = Readings()
+
+    def read(is_over):
+        with suppress(Error), connect_remote(node.place.url) as database, database.session() as session:
+            while not is_over.wait(pause_s):
+                ((newest,),) = session.execute(_NEWEST).fetchall()
+                if newest is not None:
+                    readings.lags_s.append(time.time() - newest)
+                if len(readings.lags_s) % 4 == 0:
+                    readings.sums += session.execute(_SUMS).fetchall()
+        is_over.wait(pause_s)
+
+    with _repeating(read):
+        yield readings
