@@ -91,7 +91,7 @@ class Batch:
                     self._tables[oid].clear(is_truncated=True)
 
     def flush(self, origin: Origin | None = None) -> None:
-        """Write all changes into the transaction, which is open afterwards. origin: where they end, if it is to commit."""
+        """Write all changes into the transaction, which is open afterwards. origin: given before a commit."""
         if not self._is_verified:
             self._verify()
             self._is_verified = True

@@ -68,7 +68,8 @@ def begin(session: LocalSession, name: str, expected: Origin, new: Origin) -> No
 def advance(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
     """Change the origin, unless another worker has."""
     result = session.execute(
-        f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ? WHERE subscription = ? AND lsn = ? AND generation = ?",
+        f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ?"
+        " WHERE subscription = ? AND lsn = ? AND generation = ?",
         [new.lsn, new.generation, new.as_of_us, name, expected.lsn, expected.generation],
     )
     if result.rowcount != 1:

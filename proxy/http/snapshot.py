@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.services.subscriptions import SubscriptionStatus
 from duckraft.engine.system_tables.lists import LISTS
 
 from .history import History, Point
@@ -71,6 +72,7 @@ class Snapshot:
     groups: Sequence[Record] = ()
     group_replicas: Sequence[Record] = ()
     points: Sequence[Point] = ()
+    subscriptions: Sequence[SubscriptionStatus] = ()
 
 
 class Observer:
@@ -110,6 +112,7 @@ class Observer:
             groups=self._groups,
             group_replicas=self._group_replicas,
             points=self._history.points(),
+            subscriptions=_subscriptions(gateway),
         )
 
     @property
@@ -150,6 +153,14 @@ def _of_all_nodes(
             found[node] = [made(*row) for row in rows]
     primaries = {node.name for node in cluster.nodes() if node.is_primary}
     return dict(sorted(found.items(), key=lambda item: (item[0] not in primaries, item[0])))
+
+
+def _subscriptions(gateway: Gateway) -> Sequence[SubscriptionStatus]:
+    """As the primary has them, if it answers."""
+    if not gateway.catalog.subscriptions:
+        return ()
+    by_node = _of_all_nodes(gateway, "subscriptions", gateway.subscriptions.statuses(), SubscriptionStatus)
+    return next(iter(by_node.values()))
 
 
 def _records(gateway: Gateway, name: str) -> list[Record]:

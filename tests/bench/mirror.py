@@ -251,8 +251,8 @@ def _tpch(nodes):
                 agree &= len(counts) == 1
     ours_s, theirs_s = map(sum, times_s.values())
     click.echo(
-        f"  22 queries, second runs: mirror {ours_s:.1f} s, PostgreSQL {theirs_s:.1f} s ({theirs_s / ours_s:.1f} times);"
-        f" row counts {'equal' if agree else 'DIFFER'}"
+        f"  22 queries, second runs: mirror {ours_s:.1f} s, PostgreSQL {theirs_s:.1f} s"
+        f" ({theirs_s / ours_s:.1f} times); row counts {'equal' if agree else 'DIFFER'}"
     )
     return agree
 

@@ -36,6 +36,7 @@ def document(parts: Mapping[str, Html]) -> str:
         "main",
         part("findings", "section", aria_label="Problems"),
         _section("Nodes", part("nodes")),
+        part("subscriptions", "section"),
         _section("Activity on this node", part("charts")),
         _beside(_section("Running", part("running")), _section("Lock waits", part("locks"))),
         _beside(

@@ -1,4 +1,4 @@
-"""What has happened, the alerts, the tables and how they are spread, the configuration."""
+"""What has happened, the alerts, the subscriptions, the tables and how they are spread, the configuration."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING
 from ..html import Child, Html, element, join
 from ..snapshot import Record, Snapshot
 from .table import table
-from .wording import count, moment
+from .wording import count, duration, moment
 
 if TYPE_CHECKING:
     from duckraft.engine.admin.sharding import ShardInfo
+    from duckraft.engine.services.subscriptions import SubscriptionStatus
 
 _EVENTS, _TABLES = 30, 30
 _WIDEST = 320
@@ -60,6 +61,29 @@ def _alert(rule: Record) -> tuple[Child, ...]:
         element("b", state, class_=f"alert-{state.split()[0]}"),
         join((element("b", rule["name"]), element("small", f" {rule['level']} ", *since))),
         rule["message"],
+    )
+
+
+def subscriptions(snapshot: Snapshot) -> Html:
+    """The mirrors of PostgreSQL, with their heading; nothing if there are none."""
+    if not snapshot.subscriptions:
+        return join(())
+    headings = ("Name", "Publisher", "State", "Lag", "Retained WAL")
+    rows = list(map(_subscription, snapshot.subscriptions))
+    return join((element("h2", "Subscriptions"), table(headings, rows, "subscriptions")))
+
+
+def _subscription(status: SubscriptionStatus) -> tuple[Child, ...]:
+    detail = status.error
+    if status.state == "copying" and status.copied_rows is not None:
+        detail = f"{status.copied_rows:,} of about {status.estimated_rows:,} rows"
+    state = element("b", status.state or "unknown", class_="alert-failing" if status.error else None)
+    return (
+        status.name,
+        status.source,
+        join((state, element("small", f" {detail}") if detail else None)),
+        "" if status.lag_s is None else duration(status.lag_s),
+        "" if status.retained_bytes is None else f"{status.retained_bytes / 1e6:,.1f} MB",
     )
 
 

@@ -9,7 +9,7 @@ from ..html import Html, element, join
 from ..snapshot import Snapshot
 from .activity import locks, running
 from .charts import charts
-from .lists import alerts, configuration, events, tables
+from .lists import alerts, configuration, events, subscriptions, tables
 from .nodes import nodes
 from .statements import costly, slow
 from .wording import count, duration, for_since
@@ -26,6 +26,7 @@ def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
         "state": _state(snapshot),
         "findings": _findings(snapshot),
         "nodes": nodes(snapshot),
+        "subscriptions": subscriptions(snapshot),
         "charts": charts(snapshot),
         BUTTONS: running(snapshot, may_operate=False),
         "locks": locks(snapshot),

@@ -58,6 +58,7 @@ def test_every_type_on_the_list_is_duckdbs_own() -> None:
         "DELETE FROM t WHERE a BETWEEN 1 AND 5 OR NOT (b AND c) OR d NOT IN (SELECTED, 'now')",
         "DELETE FROM t -- now()\n",
         "DELETE FROM t WHERE v = 'now()' AND now = today AND a = ANY_VALUE",
+        "DELETE FROM t WHERE (a, b) IN (SELECT unnest($1), CAST(unnest(string_split($2, ',')) AS INT))",
     ],
 )
 def test_plain_changes_of_one_table_may_run_again(sql: str) -> None:
@@ -111,6 +112,10 @@ def test_plain_changes_of_one_table_may_run_again(sql: str) -> None:
         "WITH x AS (SELECT 1) DELETE FROM t",
         "MERGE INTO t USING s ON true WHEN MATCHED THEN DELETE",
         "COPY t FROM 'x.csv'",
+        "DELETE FROM t WHERE a IN (SELECT unnest(l) FROM u)",
+        "DELETE FROM t WHERE a IN (SELECT unnest($1) LIMIT 1)",
+        "DELETE FROM t WHERE a IN (SELECT unnest([random()]))",
+        "UPDATE t SET a = (SELECT unnest([1, 2]))",
     ],
 )
 def test_what_could_give_something_else_may_not(sql: str) -> None:

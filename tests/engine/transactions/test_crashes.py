@@ -17,6 +17,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import LockTimeoutError
 from duckraft.engine.storage.log import EntryKind
 from duckraft.engine.testing import crashpoints
+from tests.cluster.mirror import CRASH_POINTS
 from tests.cluster.operations import DDL_STEPS
 from tests.engine.backup.standby import pair
 from tests.engine.damage import wal_of
@@ -30,7 +31,7 @@ NTH = {"decision-applied": 5, "checkpoint-begun": 6, "log-truncated": 6}
 IN_TRANSACTIONS = [
     name
     for name in crashpoints.NAMES
-    if not name.startswith(("recovery", "definitions", "standby", "migration", "ddl"))
+    if not name.startswith(("recovery", "definitions", "standby", "migration", "ddl", "subscription"))
 ]
 
 IN_MIGRATION = ("migration-copied", "migration-deleting")
@@ -172,7 +173,9 @@ def test_a_prepared_transaction_outlives_a_kill_with_its_locks_until_it_is_ended
 
 def test_every_crash_point_is_deadly_in_some_test() -> None:
     deadly = {armed.partition(":")[0] for kills in CRASHES for armed in kills}
-    assert deadly | {*DEADLY, *pair.DEADLY, *IN_MIGRATION, *DDL_STEPS} == set(crashpoints.NAMES)
+    assert deadly | {*DEADLY, *pair.DEADLY, *IN_MIGRATION, *DDL_STEPS, *CRASH_POINTS} == set(
+        crashpoints.NAMES
+    )
 
 
 @pytest.mark.slow

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from duckraft.engine.admin.sharding import ShardInfo
-from duckraft.proxy.http.page.lists import configuration, tables
+from duckraft.engine.services.subscriptions import SubscriptionStatus
+from duckraft.proxy.http.page.lists import configuration, subscriptions, tables
+from duckraft.proxy.http.page.wording import duration
 from duckraft.proxy.http.snapshot import Record, Snapshot
 
 
@@ -40,3 +44,15 @@ def test_settings_that_were_changed_are_seen_at_once() -> None:
     assert ("haste" in at_once, "patience" in at_once) == (True, False)
     assert "1 cluster setting" in folded
     assert "patience" in folded
+
+
+def test_a_subscription_shows_its_progress_or_its_error() -> None:
+    empty = snapshot([], [])
+    copying = SubscriptionStatus(
+        "shop", "copying", None, 2_500_000, 4, 1000, 9000, None, None, "0/1", None, "db1/shop", "p", "slot"
+    )
+    stopped = replace(copying, state="stopped", lag_s=90.0, error="a <value> does not fit")
+    shown = subscriptions(replace(empty, subscriptions=[copying, stopped]))
+    assert subscriptions(empty) == ""
+    for text in ("1,000 of about 9,000 rows", "2.5 MB", "a &lt;value&gt; does not fit", duration(90.0)):
+        assert text in shown
