@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import select
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
-from ..errors import NotSupportedError, OperationalError, ProgrammingError
+from ..errors import NotSupportedError, OperationalError, ProgrammingError, QueryCanceledError
 
 if TYPE_CHECKING:
     from psycopg.pq.abc import PGresult
 
 _WAIT_MS = 50
+_CANCEL_S = 2.0
 _DEFAULTS = {
     "fallback_application_name": "duckraft",
     "connect_timeout": "5",
@@ -71,7 +72,13 @@ class Connection:
         """The rows of the last statement of a text, as strings and None."""
         with self._translated():
             self._send(sql)
-            last = self._finish()
+            try:
+                last = self._finish()
+            except QueryCanceledError:
+                # The source would not notice a closed connection, and might still create a slot.
+                with suppress(self._psycopg.Error):
+                    self._owner.cancel_safe(timeout=_CANCEL_S)
+                raise
         rows = range(0 if last is None else last.ntuples)
         return [[_text(last.get_value(row, at)) for at in range(last.nfields)] for row in rows if last]
 

@@ -56,6 +56,7 @@ class SubscriptionService:
             _check_slot_is_free(connection, subscription.slot, is_wanted=not new.create_slot)
             records.put(self._gateway, new.name, subscription)
             try:
+                interruption.go_on()  # The slot may have to wait, and all this is undone if it fails.
                 with subscriber_session(self._open_session, new.name, user) as session:
                     if new.create_slot:
                         source.create_slot(connection, subscription.slot)

@@ -172,15 +172,15 @@ def test_the_python_api_and_the_options(publisher, database):
 @real
 def test_a_creation_that_waits_for_the_publisher_can_be_canceled(mirror):
     mirror.publisher.run(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES")
-    with mirror.publisher.connect() as other, ThreadPoolExecutor(1) as pool:
+    with ThreadPoolExecutor(1) as pool, mirror.publisher.connect() as other:
         other.execute("BEGIN; UPDATE t SET v = 2")
         sql = f"CREATE SUBSCRIPTION s CONNECTION {quote_string(mirror.publisher.address)} PUBLICATION p"
         creating = pool.submit(refusal, mirror.session, sql)
         assert until(mirror.publisher.slots, PATIENCE_S, 0.02)
         mirror.session.cancel()
-        assert creating.result().sqlstate == "57014"
+        assert creating.result(PATIENCE_S).sqlstate == "57014"
         assert mirror.rows("SHOW SUBSCRIPTIONS") == []
-    assert until(lambda: not mirror.publisher.slots(), 10, 0.02)
+        assert mirror.publisher.slots() == []
 
 
 @real
