@@ -5,12 +5,13 @@ from __future__ import annotations
 import itertools
 import threading
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from .catalog.model import Table, UniqueKey
-from .errors import InterfaceError, ProgrammingError
+from .errors import InterfaceError, OperationalError, ProgrammingError
 from .forking import stays_here
 from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
     from .catalog.model import Catalog
     from .planner.cache import PlanCache
     from .running.describing import Descriptions
+    from .running.jobs import Jobs
     from .services.cluster import PrimarySession
     from .subscriber.service import SubscriptionService
 
@@ -65,6 +67,8 @@ class Database:
         gateway.open_backups = lambda: self._backup_service
         self._subscriber: SubscriptionService | None = None
         gateway.open_subscriptions = self._subscription_service
+        self._jobs: Jobs | None = None
+        gateway.catalogs.on_options = self._wake_jobs
         gateway.catalogs.on_archive = self._follow_archive
         if gateway.catalog.archive.location:
             self._follow_archive()
@@ -153,7 +157,9 @@ class Database:
             self.resume_tasks()
 
     def resume_tasks(self) -> None:
-        """Go on with resharding and subscriptions, if this is the primary. Raises errors.Error."""
+        """Go on with resharding, subscriptions and jobs, if this is the primary. Raises errors.Error."""
+        if self.catalog.options:
+            self._wake_jobs()
         if self.catalog.subscriptions:
             self.gateway.subscriptions.wake()
         if self.catalog.resharding.unfinished:
@@ -162,10 +168,18 @@ class Database:
             self.gateway.shared(Runners).wake()
 
     def close_tasks(self) -> None:
-        """End the threads of both, which the next primary starts again."""
-        if self._subscriber is not None:
-            self._subscriber.close()
+        """End the threads of all three, which the next primary starts again."""
+        for service in (self._subscriber, self._jobs):
+            if service is not None:
+                service.close()
         self.gateway.close_tasks()
+
+    def _wake_jobs(self) -> None:
+        from .running.jobs import Jobs  # Late: few databases have any.
+
+        self._jobs = self.gateway.shared(Jobs)
+        with suppress(OperationalError):  # There is no room for a thread; the next call tries again.
+            self._jobs.wake()
 
     def _subscription_service(self) -> SubscriptionService:
         from .subscriber.service import SubscriptionService  # Late: it needs Arrow and the planner.

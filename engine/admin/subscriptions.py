@@ -77,7 +77,7 @@ class Subscriptions:
         raise ProgrammingError(f'subscription "{name}" does not exist', sqlstate="42704")
 
     def wait(self, name: str, timeout_s: float | None = None) -> SubscriptionStatus:
-        """Return when queries see all that the publisher had committed before this call.
+        """Return when queries see all that the publisher had committed and flushed before this call.
 
         Raises OperationalError (55000) if the subscription is disabled or stops, and QueryCanceledError after the time.
         """

@@ -44,6 +44,8 @@ class Catalogs:
         """Called when other roles have come into force than there were; must not block."""
         self.on_archive: Callable[[], None] = lambda: None
         """The same for other settings of the archive."""
+        self.on_options: Callable[[], None] = lambda: None
+        """The same for table options that may have been changed or committed."""
         self.saving: Callable[[Catalog], AbstractContextManager[object]] = nullcontext
         """Gives what is held while a catalog is saved."""
         self.uncommitted_version = 0
@@ -101,6 +103,8 @@ class Catalogs:
             self.on_roles()
         if before.archive != catalog.archive:
             self.on_archive()
+        if before.options or catalog.options:
+            self.on_options()
 
     def keep(self, catalog: Catalog) -> None:
         """Save a catalog just as it is, also in a standby. It counts as noted until one is adopted."""

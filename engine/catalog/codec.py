@@ -8,6 +8,7 @@ Leaves to others: checksums, format numbers and files (`store.py`); the JSON of 
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import fields, is_dataclass, replace
 from enum import StrEnum
 from functools import cache
@@ -38,6 +39,7 @@ from .model import (
 from .resharding import Resharding
 from .standby import Source
 from .subscriptions import Subscription
+from .table_options import TableOptions
 from .uncommitted import Image, Level, Uncommitted
 
 _T = TypeVar("_T")
@@ -82,6 +84,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
         **({"archive": _to_json(catalog.archive)} if catalog.archive != ArchiveSettings() else {}),
         **({} if catalog.standby is None else {"standby": _to_json(catalog.standby)}),
         **({"subscriptions": _to_json(catalog.subscriptions)} if catalog.subscriptions else {}),
+        **({"options": _options_to_json(catalog.options)} if catalog.options else {}),
     }
 
 
@@ -109,7 +112,18 @@ def catalog_from_json(value: Any) -> Catalog:
         archive=_from_json(ArchiveSettings, value["archive"]) if "archive" in value else ArchiveSettings(),
         standby=_from_json(Source, value["standby"]) if "standby" in value else None,
         subscriptions=_from_json(tuple[Subscription, ...], _list_if_there(value, "subscriptions")),
+        options=dict(map(_options_from_json, _list_if_there(value, "options"))),
     )
+
+
+def _options_to_json(options: Mapping[tuple[str, str], TableOptions]) -> list[dict[str, Any]]:
+    return [
+        {"schema": schema, "name": name, **_to_json(one)} for (schema, name), one in sorted(options.items())
+    ]
+
+
+def _options_from_json(value: Any) -> tuple[tuple[str, str], TableOptions]:
+    return (_field(value, "schema", str), _field(value, "name", str)), _from_json(TableOptions, value)
 
 
 def _uncommitted_to_json(uncommitted: Uncommitted) -> dict[str, Any]:

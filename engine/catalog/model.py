@@ -22,6 +22,7 @@ from .archiving import ArchiveSettings
 from .resharding import Resharding
 from .standby import Source
 from .subscriptions import ORIGINS, Subscription
+from .table_options import TableOptions
 from .uncommitted import Uncommitted
 
 if TYPE_CHECKING:
@@ -338,6 +339,7 @@ class Catalog:
     archive: ArchiveSettings = field(default_factory=ArchiveSettings)
     standby: Source | None = None
     subscriptions: tuple[Subscription, ...] = ()
+    options: Mapping[tuple[str, str], TableOptions] = field(default_factory=dict)
 
     def subscription_of(self, key: tuple[str, str]) -> Subscription | None:
         """The one that alone may change a table; for that of the origins, any."""
@@ -481,25 +483,28 @@ class Catalog:
         return replace(self, alerts=alerts)
 
     def following(self, before: Catalog, maker: str = "") -> Catalog:
-        """This catalog, which takes the place of `before`, with the owners and grants of what it still has.
+        """This catalog, which takes the place of `before`, with the owners, grants and options of what it has.
 
         What one change takes away while it brings one other thing of the kind was renamed. maker: the role that owns
         what is new, and whose default privileges it gets; empty where no statement has made it.
         """
         access = self.access
-        if not access.owners and not access.grants and not maker:
+        if not access.owners and not access.grants and not maker and not self.options:
             return self
         old, new = before.objects(), self.objects()
         gone, come = old - new, new - old
+        options = {key: one for key, one in self.options.items() if (RELATION, *key) not in gone}
         if len(gone) == len(come) == 1 and next(iter(gone))[0] == next(iter(come))[0]:
-            return replace(self, access=access.with_renamed(*gone, *come))
+            options |= {next(iter(come))[1:]: self.options[key] for key in self.options.keys() - options}
+            return replace(self, access=access.with_renamed(*gone, *come), options=options)
         access = access.without_objects(gone) if gone else access
         if maker and access.find(maker) is not None:
             access = access.with_owners(come, maker)
         for target in come if maker else ():
             kind = NEW_TABLES if self.sequence(*target[1:]) is None else NEW_SEQUENCES
             access = access.with_defaults(target, kind, maker) if target[0] == RELATION else access
-        return self if access == self.access else replace(self, access=access)
+        is_same = access == self.access and options == self.options
+        return self if is_same else replace(self, access=access, options=options)
 
     def with_shards(self, shards: tuple[Shard, ...]) -> Catalog:
         """This catalog with more shards, one version up."""

@@ -26,6 +26,7 @@ from .codec import MalformedCatalogError, catalog_from_json, catalog_to_json
 from .model import Catalog
 from .resharding import Resharding
 from .triggers import triggers_of
+from .uncommitted import committed_options
 
 FORMAT = 5
 """The format this program writes; it reads this one and those before it. 2 brought sequences and comments, 3 the logs
@@ -57,7 +58,10 @@ FORMAT_WITH_DISTRIBUTED_RULES = 12
 FORMAT_WITH_SUBSCRIPTIONS = 13
 """That of a database with subscriptions, which earlier programs would forget while their slots retain WAL."""
 
-NEWEST_FORMAT = FORMAT_WITH_SUBSCRIPTIONS
+FORMAT_WITH_OPTIONS = 14
+"""That of a database with TTLs or materialized views, which earlier programs would take for plain tables."""
+
+NEWEST_FORMAT = FORMAT_WITH_OPTIONS
 
 
 class CatalogStore:
@@ -184,6 +188,8 @@ def encode(catalog: Catalog) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """The earliest that has all of it, so that as many programs as may be read it."""
+    if catalog.options or committed_options(catalog):
+        return FORMAT_WITH_OPTIONS
     if catalog.subscriptions:
         return FORMAT_WITH_SUBSCRIPTIONS
     if catalog.grouped and _has_distributed_rules(catalog):

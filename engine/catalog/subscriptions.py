@@ -18,7 +18,7 @@ class SourceColumn:
     """A published column. number: its `attnum`, which is never reused.
 
     base: the built-in type of its values or array elements, behind all domains; `text` for any other.
-    modifier: the `atttypmod` of that type.
+    modifier: the `atttypmod` of that type. labels: of an enum, each behind its OID.
     """
 
     number: int
@@ -26,6 +26,7 @@ class SourceColumn:
     base: str
     modifier: int = -1
     is_array: bool = False
+    labels: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +34,7 @@ class SourceTable:
     """A published table. key: the columns of its replica identity index or primary key. row_filter: SQL, or empty.
 
     last_number: of all columns that it has ever had. storage: changes when its rows are rewritten, for whatever reason.
+    membership: changes when it is published anew, so that changes may be missing in between.
     """
 
     oid: int
@@ -44,6 +46,7 @@ class SourceTable:
     last_number: int = 0
     storage: str = ""
     is_partitioned: bool = False
+    membership: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ Leaves to others: keeping it up, and going the way back (`running/defining/trans
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -15,6 +15,7 @@ from ..lazy import dataclass
 
 if TYPE_CHECKING:
     from .model import Catalog, Definition, Sequence, Table
+    from .table_options import TableOptions
 
 Key = tuple[str, str]
 
@@ -96,6 +97,11 @@ class Uncommitted:
         last = self.levels[-1]
         images = tuple(replace(one, is_altered=True) if one.key == key else one for one in last.images)
         return self.with_last(replace(last, images=images))
+
+
+def committed_options(catalog: Catalog) -> Mapping[Key, TableOptions]:
+    """The table options that are in force for all but the transaction that is changing definitions."""
+    return _states(catalog)[0].options
 
 
 def _states(catalog: Catalog) -> list[Catalog]:

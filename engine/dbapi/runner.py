@@ -43,6 +43,7 @@ _DEFINITIONS = frozenset(
     {
         *(StatementKind.CREATE_TABLE, StatementKind.CREATE_DEFINITION, StatementKind.CREATE_INDEX),
         *(StatementKind.CREATE_SEQUENCE, StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT),
+        StatementKind.MATERIALIZED,
     }
 )
 

@@ -55,6 +55,7 @@ if TYPE_CHECKING:
     from ..services.backups import Backups
     from ..services.cluster import Cluster, PrimarySession
     from ..services.groups import Groups
+    from ..services.jobs import JobStatus
     from ..services.merged_logs import MergedLogs
     from ..services.server import ServerControl
     from ..services.standby import StandbyControl
@@ -122,6 +123,8 @@ class Gateway:
         """Those that are in use with `clients`, and with other `nodes`; set by whoever has read them."""
         self.close_tasks: Callable[[], None] = lambda: None
         """Ends the threads that move rows; set by whoever has some."""
+        self.job_statuses: dict[tuple[str, str], JobStatus] = {}
+        """By table, while this is the primary; set by whoever runs the jobs."""
         self.standby: StandbyControl | None = None
         """Who follows the source, if the database was a standby when it was opened."""
         self.merged_logs: MergedLogs | None = None

@@ -93,8 +93,9 @@ def _class(query: str) -> str:
     """A query for pg_class with what all its rows have: their owners, and who else was granted what."""
     return f"""
         SELECT c.*, coalesce(o.owner, {OWNER}) AS relowner, g.acl AS relacl, 'p' AS relpersistence,
-            true AS relispopulated, 1259 AS tableoid
+            coalesce(m.is_populated, true) AS relispopulated, 1259 AS tableoid
         FROM ({query}) AS c LEFT JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace
+        LEFT JOIN {S}.source_materialized AS m ON view_schema = lower(n.schema_name) AND view_name = lower(c.relname)
         LEFT JOIN {S}.source_owners AS o ON o.schema_name = lower(n.schema_name) AND o.name = lower(c.relname)
         LEFT JOIN (SELECT schema_name, name, list(letters ORDER BY role) AS acl FROM {S}.source_grants GROUP BY ALL)
             AS g ON g.schema_name = lower(n.schema_name) AND g.name = lower(c.relname)
@@ -105,13 +106,15 @@ _CLASSES = (
     _class(f"""
         SELECT table_oid AS oid, table_name AS relname, schema_oid AS relnamespace, table_oid + {_ROW_TYPES}
             AS reltype, {_TABLE_METHOD} AS relam, table_oid AS relfilenode, ceil(estimated_size / 100) AS relpages,
-            estimated_size AS reltuples, has_primary_key OR index_count > 0 AS relhasindex, 'r' AS relkind,
+            estimated_size AS reltuples, has_primary_key OR index_count > 0 AS relhasindex,
+            CASE WHEN query IS NULL THEN 'r' ELSE 'm' END AS relkind,
             column_count AS relnatts, check_constraint_count AS relchecks, 'd' AS relreplident,
             (schema_oid, lower(table_name)) IN (
                 SELECT (schema_oid, lower(name)) FROM (
                     SELECT schema_oid, unnest([table_name, referenced_table]) AS name FROM {S}.source_constraints
                     WHERE constraint_type = 'FOREIGN KEY')) AS relhastriggers
         FROM {S}.source_tables
+        LEFT JOIN {S}.source_materialized ON view_schema = lower(schema_name) AND view_name = lower(table_name)
     """),
     _class(f"""
         SELECT view_oid AS oid, view_name AS relname, schema_oid AS relnamespace, view_oid + {_ROW_TYPES} AS reltype,

@@ -22,7 +22,8 @@ from .layout import INFORMATION, SCHEMA, relations
 from .lookups import LOOKUPS
 
 _VIEWS = re.compile(
-    r"information_schema|pg_tables|pg_views|pg_indexes|pg_sequences|pg_statio?_(?:user|all)_", re.IGNORECASE
+    r"information_schema|pg_tables|pg_(?:mat)?views|pg_indexes|pg_sequences|pg_statio?_(?:user|all)_",
+    re.IGNORECASE,
 )
 _FUNCTIONS = re.compile(r"pg_proc|pg_aggregate|routine|parameters|pg_get_function|regproc", re.IGNORECASE)
 _SIZES = re.compile(r"_size\b|reltuples|relpages|n_live_tup|last_value|pg_sequences", re.IGNORECASE)
@@ -112,6 +113,7 @@ def _install(connection: duck.Connection, database: str) -> None:
 def _fill_definitions(connection: duck.Connection, gateway: Gateway) -> None:
     """What follows from the definitions: the version that it shows is the one that was in force when it began."""
     _put(connection, "source_declared", _declared(gateway))
+    _put(connection, "source_materialized", _materialized(gateway))
     _put(connection, "source_named", _named(gateway))
     _put(connection, "source_foreign_keys", _foreign_keys(gateway))
     _put(connection, "source_partial", _partial(gateway))
@@ -146,6 +148,14 @@ def _declared(gateway: Gateway) -> static.Columns:
             for column in table.columns
             if column.declared
         ],
+    )
+
+
+def _materialized(gateway: Gateway) -> static.Columns:
+    """The tables that are materialized views."""
+    return static.columns(
+        "view_schema:VARCHAR view_name:VARCHAR query:VARCHAR is_populated:BOOLEAN",
+        [(*key, one.query, one.is_populated) for key, one in gateway.catalog.options.items() if one.query],
     )
 
 

@@ -41,6 +41,13 @@ DEFINITIONS: Contents = {
         LEFT JOIN {S}.look_definitions AS d ON d.duckraft_oid = c.oid AND d.duckraft_part = 0
         WHERE c.relkind = 'v'
     """,
+    "pg_matviews": f"""
+        SELECT n.nspname AS schemaname, c.relname AS matviewname, {_OWNER.format("c.relowner")} AS matviewowner,
+            c.relhasindex AS hasindexes, c.relispopulated AS ispopulated, d.duckraft_definition AS definition
+        FROM {S}.pg_class AS c {_SPACE} c.relnamespace
+        LEFT JOIN {S}.look_definitions AS d ON d.duckraft_oid = c.oid AND d.duckraft_part = 0
+        WHERE c.relkind = 'm'
+    """,
     "pg_indexes": f"""
         SELECT n.nspname AS schemaname, t.relname AS tablename, c.relname AS indexname,
             d.duckraft_definition AS indexdef

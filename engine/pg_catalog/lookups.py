@@ -101,6 +101,9 @@ LOOKUPS: Contents = {
         SELECT k.index_oid, k.number, {_PART} FROM {S}.source_index_columns AS k
         UNION ALL
         SELECT view_oid, 0, ' ' || regexp_replace(sql, '^CREATE .*? AS ', '', 's') FROM {S}.source_views
+        UNION ALL
+        SELECT table_oid, 0, ' ' || query || ';' FROM {S}.source_tables
+        JOIN {S}.source_materialized ON view_schema = lower(schema_name) AND view_name = lower(table_name)
     """,
     "look_comments": f"""
         SELECT objoid AS duckraft_oid, classoid AS duckraft_class, objsubid AS duckraft_part,
@@ -114,7 +117,7 @@ LOOKUPS: Contents = {
         UNION
         SELECT r.rolname, c.oid, unnest({_EVERYTHING})
         FROM {S}.pg_class AS c JOIN {S}.pg_authid AS r ON r.oid = c.relowner OR r.rolsuper
-        WHERE c.relkind IN ('r', 'v', 'S') AND c.oid >= {FIRST_OF_USERS}
+        WHERE c.relkind IN ('r', 'm', 'v', 'S') AND c.oid >= {FIRST_OF_USERS}
     """,
     "look_rights": f"""
         SELECT g.role AS duckraft_role, g.oid AS duckraft_role_oid, c.oid AS duckraft_relation,

@@ -24,7 +24,7 @@ _SORTS = {
     "SCHEMA": Sort.SCHEMA,
 }
 _ON_TABLES = frozenset({"INDEX", "TRIGGER"})
-_DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT"})
+_DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT", "REFRESH"})
 _OF_SHARDS = frozenset({"SPLIT", "MERGE", "MOVE", "SHOW"})
 _PRAGMAS = frozenset({"TABLE_INFO", "STORAGE_INFO", "SHOW"})
 
@@ -84,6 +84,8 @@ def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
     kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
     if not kind or kind not in words[1 : at + 1]:
         return Head(len(words))  # Of roles, alerts, secrets.
+    if "MATERIALIZED" in words[1:at]:
+        kind = "TABLE"  # Its query does not look in its own schema first, as a view's does.
     at += words[at - 1] == "RECURSIVE"
     if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):
         at = words.index("ON", at) + 1 if "ON" in words[at:] else len(words)

@@ -26,20 +26,17 @@ from ..system_tables.protection import check_target
 from ..types import Column, Parameters
 from . import (
     administering,
-    explaining,
+    derived_tables,
     fencing,
     local,
-    locks,
-    mirrors,
     settings,
     switches,
-    truncating,
     uncommitted,
 )
 from .configuring import dependencies, on_commit, paths
 from .context import Context
-from .defining import definitions
 from .dml import changes, listed_rows, temporary
+from .handlers import HANDLERS
 from .permitting import permission
 from .reading import fragments, queries
 from .reading.own_rows import seeing_own
@@ -47,97 +44,6 @@ from .transactions import transact
 
 if TYPE_CHECKING:
     from ..services.cluster import Cluster
-
-_Handler = Callable[[Context, Statement, Parameters], Result]
-
-
-# The program starts without the modules of statements that are rare, and take long to load.
-
-
-def _transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .files.exporting import transfer
-
-    return transfer(context, statement, parameters)
-
-
-def _select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .reading.row_locks import select_locking
-
-    return select_locking(context, statement, parameters)
-
-
-def _change_roles(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .defining.roles import change_roles
-
-    return change_roles(context, statement, parameters)
-
-
-def _administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    if statement.object_kind != "TASK":
-        return administering.administer(context, statement, parameters)
-    from .resharding.statements import run as reshard
-
-    return reshard(context, statement, parameters)
-
-
-def _partitions(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .partitions.statements import run as run_partitions
-
-    return run_partitions(context, statement.text, parameters)
-
-
-def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    return context.subscribe(context, statement, parameters)
-
-
-def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    if context.gateway.groups is None and not context.gateway.catalog.grouped:
-        return definitions.define(context, statement, parameters)
-    from .distributed.definitions.tables import create  # Late: few databases have groups.
-
-    return create(context, statement, parameters)
-
-
-def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from .defining.drawn_columns import drawn_column
-
-    add = drawn_column(context, statement)
-    return definitions.define(context, statement, parameters) if add is None else add()
-
-
-_HANDLERS: dict[StatementKind, _Handler] = {
-    StatementKind.QUERY: queries.run_query,
-    StatementKind.EXPLAIN: explaining.explain,
-    StatementKind.EXPLAIN_ROUTE: explaining.explain_route,
-    StatementKind.SHOW_CATALOG: local.show_catalog,
-    StatementKind.SETTING: settings.setting,
-    StatementKind.COPY_TO: local.gateway_statement,
-    StatementKind.PREPARED: local.prepared,
-    StatementKind.ATTACHMENT: local.gateway_statement,
-    StatementKind.CHECKPOINT: local.checkpoint,
-    StatementKind.FILES: _transfer,
-    StatementKind.INSERT: changes.change,
-    StatementKind.UPDATE: changes.change,
-    StatementKind.DELETE: changes.change,
-    StatementKind.MERGE: changes.change,
-    StatementKind.TRUNCATE: truncating.truncate,
-    StatementKind.COPY_FROM: changes.change,
-    StatementKind.CREATE_TABLE: _create_table,
-    StatementKind.CREATE_DEFINITION: definitions.define,
-    StatementKind.CREATE_INDEX: definitions.define,
-    StatementKind.CREATE_SEQUENCE: definitions.define,
-    StatementKind.COMMENT: definitions.define,
-    StatementKind.DROP: definitions.define,
-    StatementKind.ALTER: _alter,
-    StatementKind.LOCK: locks.lock,
-    StatementKind.ADVISORY: locks.advisory,
-    StatementKind.ROW_LOCKS: _select_locking,
-    StatementKind.ACCESS: _change_roles,
-    StatementKind.ADMIN: _administer,
-    StatementKind.PARTITIONS: _partitions,
-    StatementKind.SUBSCRIBE: _subscribe,
-}
-
 
 _OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
 """Statements besides queries, changes and definitions in whose texts DuckDB finds the gateway's views."""
@@ -165,7 +71,9 @@ _OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement. Raises errors.Error."""
     if context.partitions and _CLOSES.match(statement.written):
-        return _partitions(context, statement, parameters)  # Also in a transaction that has failed.
+        return HANDLERS[StatementKind.PARTITIONS](
+            context, statement, parameters
+        )  # Also in a transaction that has failed.
     if may_lock_rows(statement.written):
         from .locking_subqueries import (  # Late: it is slow to load.
             has_locking_subquery,
@@ -406,8 +314,8 @@ def _check(context: Context, statement: Statement) -> None:
 
 
 def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    if context.gateway.catalog.subscriptions and _MAY_TAKE_AWAY.match(statement.written):
-        mirrors.check_ddl(context, statement)
+    if context.gateway.catalog.subscriptions or context.gateway.catalog.options:
+        derived_tables.check_statement(context, statement)
     if _REPLACES_BY_ITSELF.match(statement.written) and not parameters:
         from .resharding.replacing import replace_online
 
@@ -580,7 +488,7 @@ def _run_classified(
         if hidden is not None:
             return hidden
         with permission.owning(context, statement), recording(context.execution):
-            return _HANDLERS[statement.kind](context, reading, parameters)
+            return HANDLERS[statement.kind](context, reading, parameters)
 
     copies = statement.kind is StatementKind.COPY_TO or (
         statement.kind is StatementKind.CREATE_TABLE and statement.is_temporary

@@ -33,6 +33,7 @@ _OF_NO_TABLE = frozenset(
     {
         *(StatementKind.ADMIN, StatementKind.TRANSACTION, StatementKind.EMPTY),
         *(StatementKind.SHOW_CATALOG, StatementKind.PARTITIONS, StatementKind.SUBSCRIBE),
+        StatementKind.MATERIALIZED,
     }
 )
 _OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})

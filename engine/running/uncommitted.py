@@ -47,7 +47,7 @@ _READ_NOTHING = frozenset(
     {
         *(StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG),
         *(StatementKind.ADMIN, StatementKind.ACCESS, StatementKind.FILES, StatementKind.PARTITIONS),
-        StatementKind.SUBSCRIBE,
+        *(StatementKind.SUBSCRIBE, StatementKind.MATERIALIZED),
     }
 )
 _READS = frozenset({StatementKind.QUERY, StatementKind.COPY_TO, StatementKind.SETTING})
@@ -99,7 +99,7 @@ def all_committed(context: Context) -> Iterator[None]:
     while True:
         with gateway.write_lock:
             catalog = gateway.catalog
-            if catalog.uncommitted is None or _is_own(context, catalog):
+            if catalog.uncommitted is None or is_own(context, catalog):
                 yield
                 return
         _wait_for_next(context, catalog, began_at)
@@ -116,7 +116,7 @@ def check_seen(context: Context, transaction: Transaction, statement: Statement)
     )
     if is_coordinator(context.gateway, context.client):
         unseen = unseen - {("main", "group_decisions")}  # A distributed commit only adds its own row.
-    if names := _used(context, statement, (name for _, name in unseen)):
+    if names := used_names(context, statement, (name for _, name in unseen)):
         raise SerializationError(
             f'could not serialize access due to a concurrent change to "{names[0]}" or a related object',
             hint="Retry the transaction.",
@@ -159,7 +159,7 @@ def _wait(context: Context, statement: Statement) -> Catalog:
     gateway, began_at = context.gateway, time.monotonic()
     while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
         names = closed_names(catalog) if _only_reads(statement) else locked_names(catalog)
-        if statement.object_kind != "TASK" and not _used(context, statement, names):
+        if statement.object_kind != "TASK" and not used_names(context, statement, names):
             break
         _check_is_there(context, statement, catalog)
         _wait_for_next(context, catalog, began_at)
@@ -189,14 +189,15 @@ def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
         )
 
 
-def _is_own(context: Context, catalog: Catalog) -> bool:
+def is_own(context: Context, catalog: Catalog) -> bool:
+    """Whether what a catalog has uncommitted is the session's."""
     own = context.connections.transactions.definitions.transaction
     return own is not None and catalog.uncommitted is not None and own.id == catalog.uncommitted.transaction
 
 
 def _is_exposed(context: Context, statement: Statement, catalog: Catalog) -> bool:
     """Whether a statement could use what another transaction has not committed."""
-    if _is_own(context, catalog):
+    if is_own(context, catalog):
         return False
     if context.at_primary.transaction is not None:
         return False  # Whatever it reads, it reads there.
@@ -219,10 +220,10 @@ def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bo
     renewed = {table.name for table in now.ready_tables() if table.version > begun.version}
     gone = {table.name for table in begun.ready_tables() if now.table(*table.key) is None}
     names = closed_names(now) | renewed | gone
-    return _is_exposed(context, statement, now) and bool(_used(context, statement, names))
+    return _is_exposed(context, statement, now) and bool(used_names(context, statement, names))
 
 
-def _used(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
+def used_names(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
     """Those of the names that a statement may use. Of a query, columns and strings do not count."""
     text, found = statement.text, _mentioned(context, statement)
     if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):

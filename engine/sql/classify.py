@@ -54,6 +54,7 @@ class StatementKind(StrEnum):
     ACCESS = "access"
     PARTITIONS = "partitions"
     SUBSCRIBE = "subscribe"
+    MATERIALIZED = "materialized view"
     EMPTY = "empty"
 
 
@@ -98,6 +99,8 @@ _OF_CLUSTERS = {"SET": "CLUSTER", "RESET": "CLUSTER", "ALTER": "NODE"}
 
 _OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
 """First words that begin an admin command with REPLICATION GROUP or SUBSCRIPTION behind them."""
+
+_OF_VIEWS = _OF_GROUPS | {"COMMENT", "REFRESH"}
 
 _OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
 """First words that begin an admin command with ALERT behind them, or with GLOBAL ALERT_WEBHOOK."""
@@ -172,7 +175,7 @@ CATALOG_LISTS = frozenset(
         *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
         *("ADVICE", "SHARD_LOAD", "NODE_LOAD"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
-        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY", "SUBSCRIPTIONS"),
+        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY", "SUBSCRIPTIONS", "JOBS"),
     }
 )
 """What SHOW lists, besides SLOW QUERIES and what DuckDB's SHOW does; the registry of admin commands has the same."""
@@ -195,7 +198,7 @@ OF_THE_MOMENT = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
-        *("archive", "backups", "certificates", "standby", "subscriptions"),
+        *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
     }
 )
 """Lists of what goes on now, whatever a transaction sees, and whatever other nodes have committed."""
@@ -216,6 +219,8 @@ def classify(text: str) -> Classified:
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)
     first = lexemes[0].upper
+    if first in _OF_VIEWS and _is_about_materialized_view(lexemes):
+        return Classified(StatementKind.MATERIALIZED)
     if _is_about_tasks(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="TASK")
     if first in _OF_CLUSTERS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
@@ -268,6 +273,11 @@ def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
     return action in _OF_LAYOUTS or (
         action in ("ADD", "DROP") and rest[:2] in (["BOUND", "("], ["VALUES", "("])
     )
+
+
+def _is_about_materialized_view(lexemes: list[Lexeme]) -> bool:
+    first, *words = (lexeme.upper for lexeme in lexemes[:4] if lexeme.upper not in ("ON", "INCREMENTAL"))
+    return first == "REFRESH" or words[:2] == ["MATERIALIZED", "VIEW"]
 
 
 def _is_about_cluster(lexemes: list[Lexeme]) -> bool:

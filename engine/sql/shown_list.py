@@ -9,7 +9,7 @@ from .lexer import significant
 from .names import name_at
 from .statement import Statement
 
-UNRESERVED_LISTS = ("ARCHIVE", "BACKUPS", "CERTIFICATES", "COMMITS", "STANDBY", "SUBSCRIPTIONS")
+UNRESERVED_LISTS = ("ARCHIVE", "BACKUPS", "CERTIFICATES", "COMMITS", "JOBS", "STANDBY", "SUBSCRIPTIONS")
 """Where a table has one of these names, SHOW describes that, as it did before there were these lists."""
 
 

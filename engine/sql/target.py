@@ -5,8 +5,10 @@ from __future__ import annotations
 from .lexer import Lexeme, significant
 from .names import name_at
 
-_DEFINING = ("CREATE", "DROP", "ALTER", "COMMENT")
-_BEFORE_KIND = frozenset({"OR", "REPLACE", "TEMP", "TEMPORARY", "PERSISTENT", "UNIQUE", "UNLOGGED", "ON"})
+_DEFINING = ("CREATE", "DROP", "ALTER", "COMMENT", "REFRESH")
+_BEFORE_KIND = frozenset(
+    {"OR", "REPLACE", "TEMP", "TEMPORARY", "PERSISTENT", "UNIQUE", "UNLOGGED", "ON", "MATERIALIZED"}
+)
 _BEHIND_VERB = {
     "INSERT": ("OR", "REPLACE", "IGNORE", "INTO"),
     "MERGE": ("INTO",),
@@ -74,6 +76,7 @@ def start_of_target(lexemes: list[Lexeme], start: int = 0) -> int:
         while words[at : at + 1] and words[at] in _BEFORE_KIND:
             at += 1
         at += 2 if words[at : at + 2] in (["MACRO", "TABLE"], ["FUNCTION", "TABLE"]) else 1
+        at += words[start] == "REFRESH" and words[at : at + 1] == ["CONCURRENTLY"]
         for condition in (["IF", "NOT", "EXISTS"], ["IF", "EXISTS"]):
             if words[at : at + len(condition)] == condition:
                 return at + len(condition)

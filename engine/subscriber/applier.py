@@ -46,6 +46,8 @@ class Applier:
         """The positions of the key's columns."""
         key = set(map(folded, mirrored.source.key))
         is_primary = bool(key) and key == set(map(folded, table.primary_key))
+        self._is_complete = mirrored.generation > 0
+        """Whether it was copied, so that a missing row means that it has diverged."""
         self._can_upsert = is_primary and not table.unique_keys and key >= set(map(folded, table.shard_key))
 
     def truncate(self) -> None:
@@ -61,14 +63,15 @@ class Applier:
         deleted, everything = net.deleted_keys, range(len(self._columns))
         if not self._can_upsert:
             deleted = [*deleted, *(tuple(row[at] for at in self.key) for row in net.updated)]
-        if deleted:
-            self._delete(deleted)
+        missing = len(deleted) - self._delete(deleted) if deleted else 0
         if net.deleted_rows:
-            self._delete_copies(net.deleted_rows)
+            missing += sum(net.deleted_rows.values()) - self._delete_copies(net.deleted_rows)
+        if missing > 0 and self._is_complete:
+            raise _diverged()
         for (known, moves), rows in net.patched.items():
             count = (self._update if moves or not self._can_upsert else self._patch)(known, rows)
             if count != len(rows):
-                raise DataError("an update is for a row that does not exist here", sqlstate="22000")
+                raise _diverged()
         if whole := net.updated + net.inserted:
             tail = self._on_conflict(everything) if net.updated and self._can_upsert else ""
             self._insert(everything, _texts(whole, everything), tail).close()
@@ -78,7 +81,7 @@ class Applier:
         values = ", ".join(self._value(self._name(at), at) for at in positions)
         rows = self._rows(positions, texts, [self._columns[at][0].name for at in positions])
         return self._session.execute(
-            f"INSERT INTO {self._table} ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
+            f"INSERT INTO {self._table} AS t ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
         )
 
     def _on_conflict(self, positions: Sequence[int]) -> str:
@@ -110,7 +113,7 @@ class Applier:
         sql = f"UPDATE {self._table} AS t SET {assigned} FROM {_ROWS} AS c WHERE {matches}"
         return self._session.execute(sql, None, self._rows([*self.key, *known], texts, names)).rowcount
 
-    def _delete(self, keys: Sequence[Values]) -> None:
+    def _delete(self, keys: Sequence[Values]) -> int:
         # One text for each column, which binds much faster than a list. PostgreSQL's text cannot contain NUL.
         lists = [b"\0".join(cast("Sequence[bytes]", column)).decode() for column in zip(*keys, strict=True)]
         values = ", ".join(
@@ -118,11 +121,10 @@ class Applier:
             for number, at in enumerate(self.key, 1)
         )
         names = ", ".join(map(self._name, self.key))
-        self._session.execute(
-            f"DELETE FROM {self._table} WHERE ({names}) IN (SELECT {values})", lists
-        ).close()
+        sql = f"DELETE FROM {self._table} WHERE ({names}) IN (SELECT {values})"
+        return self._session.execute(sql, lists).rowcount
 
-    def _delete_copies(self, counts: Mapping[Values, int]) -> None:
+    def _delete_copies(self, counts: Mapping[Values, int]) -> int:
         everything = range(len(self._columns))
         names = [f"c{at}" for at in everything]
         rows = self._rows(everything, _texts(list(counts), everything), names, copies=list(counts.values()))
@@ -133,13 +135,13 @@ class Applier:
             f"{self._exact(f't.{self._name(at)}', at)} IS NOT DISTINCT FROM c.{names[at]}"
             for at in everything
         )
-        self._session.execute(
+        return self._session.execute(
             f"DELETE FROM {self._table} WHERE rowid IN (SELECT t.rowid FROM {self._table} AS t"
             f" JOIN (SELECT {values}, sum(copies) AS copies FROM {_ROWS} GROUP BY ALL) AS c ON {matches}"
             f" QUALIFY row_number() OVER (PARTITION BY {', '.join(f'c.{name}' for name in names)}) <= c.copies)",
             None,
             rows,
-        ).close()
+        ).rowcount
 
     def _rows(
         self, positions: Sequence[int], texts: _Texts, names: Sequence[str], **more: Sequence[int]
@@ -157,6 +159,14 @@ class Applier:
 
     def _exact(self, value: str, at: int) -> str:
         return f"CAST({value} AS VARCHAR)" if self._columns[at][1].startswith(_EQUAL_BUT_DISTINCT) else value
+
+
+def _diverged() -> DataError:
+    return DataError(
+        "an update or delete is for a row that does not exist here",
+        sqlstate="22000",
+        hint="Make sure that the publication includes inserts.",
+    )
 
 
 def _texts(rows: Sequence[Values], positions: Sequence[int]) -> list[pa.Array]:

@@ -6,7 +6,8 @@ Leaves to others: when to commit (`worker.py`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 
 from ..catalog.subscriptions import MirroredTable
 from ..errors import Error, invariant
@@ -14,7 +15,7 @@ from ..testing import crashpoints
 from . import origins, pgoutput, schema
 from .applier import Applier
 from .changes import KeyedChanges, KeylessChanges
-from .failures import about, unfollowable
+from .failures import TableError, about, unfollowable
 from .origins import Origin
 from .sessions import LocalSession
 
@@ -101,7 +102,7 @@ class Batch:
         elif origin is not None:
             origins.advance(self._session, self._name, self.origin, origin)
         for table in self._changed.values():
-            with about(self._name, table.mirrored):
+            with self._about(table):
                 if table.is_truncated:
                     table.applier.truncate()
                 table.applier.apply(table.changes.net())
@@ -117,14 +118,23 @@ class Batch:
         crashpoints.reach("subscription-committed")
         self.origin, self._is_begun = origin, False
 
+    @contextmanager
+    def _about(self, table: _Table) -> Iterator[None]:
+        """As `about`, unless a change of the source's catalog explains the error."""
+        try:
+            with about(self._name, table.mirrored):
+                yield
+        except TableError:
+            self._verify()
+            raise
+
     def _change(self, table: _Table, change: pgoutput.Change, size: int) -> None:
         try:
             if not table.changes.add(change):
                 self.flush()
                 table.changes.add(change)
-        except Error:  # Outside the `try`, `about` would take longer than the change.
-            self._verify()
-            with about(self._name, table.mirrored):
+        except Error:  # Around the `try`, `_about` would take longer than the change.
+            with self._about(table):
                 raise
         self._changed[change.oid] = table
         self._bytes += size + _ROW_BYTES

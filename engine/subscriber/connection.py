@@ -177,6 +177,7 @@ def _parse(conninfo: str) -> dict[str, str]:
     is_misread = "@" in options.get("host", "")[1:] or (
         "://" in conninfo and "@" in options.get("dbname", "")
     )
+    is_misread |= any("password=" in value for name, value in options.items() if name != "password")
     if is_misread or options.get("port", "").strip("0123456789,"):
         raise ProgrammingError(
             "invalid connection string",

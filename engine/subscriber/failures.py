@@ -57,7 +57,7 @@ def unfollowable(subscription: str, table: MirroredTable, reason: str) -> TableE
 def check_slot(slot: str, state: SlotState, applied_lsn: int) -> None:
     """Raise ProgrammingError unless a slot still has all changes from an LSN on."""
     if state.confirmed_lsn is None:
-        reason = "does not exist on the publisher"
+        reason = "does not exist in the published database"
     elif state.is_lost:
         reason = "was invalidated because it exceeded max_slot_wal_keep_size"
     elif state.confirmed_lsn > applied_lsn:
@@ -67,5 +67,6 @@ def check_slot(slot: str, state: SlotState, applied_lsn: int) -> None:
     raise ProgrammingError(
         f'replication slot "{slot}" {reason}',
         sqlstate="42704",
-        hint="Changes may be missing. Drop the subscription and its tables, and create it again.",
+        hint="If the connection leads to the wrong server or database, correct it with ALTER SUBSCRIPTION. Otherwise"
+        " changes are missing: drop the subscription and its tables, and create it again.",
     )

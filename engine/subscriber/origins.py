@@ -61,7 +61,8 @@ def read(session: LocalSession, name: str) -> Origin:
 
 def begin(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
     """Begin the transaction of a batch, and lock its origin. new: where it will end, as far as that is known."""
-    session.execute("BEGIN").close()
+    if session.context.connections.transactions.explicit is None:  # Else DDL has begun it.
+        session.execute("BEGIN").close()
     advance(session, name, expected, new)
 
 

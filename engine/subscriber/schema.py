@@ -16,12 +16,17 @@ from ..catalog.model import Catalog, Table
 from ..catalog.subscriptions import MirroredTable, SourceColumn, SourceTable
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, NotSupportedError, ProgrammingError
+from ..gateway.home import HOME
 from ..sql.names import folded
 from ..types import quote_identifier, quote_string
 from . import source
 from .connection import Connection
 from .sessions import LocalSession
 from .values import check_fits, converted, local_type
+
+_NOT_INDEXABLE = ("[]", "JSON", "INTERVAL")
+_DATABASES = ("temp", "system", HOME)
+"""DuckDB cannot tell schemas of these names from its databases."""
 
 
 def local_name(published: SourceTable) -> tuple[str, str]:
@@ -30,12 +35,20 @@ def local_name(published: SourceTable) -> tuple[str, str]:
 
 
 def check_names(tables: Collection[SourceTable]) -> None:
-    """Refuse names that only PostgreSQL tells apart."""
+    """Refuse names that cannot be used here."""
     _check_distinct("tables", [".".join(local_name(table)) for table in tables])
     for table in tables:
         _check_distinct(f'columns of "{table.name}"', [column.name for column in table.columns])
-        if not table.columns:
-            raise NotSupportedError(f'published table "{table.name}" has no columns')
+        if not table.columns or any(folded(column.name) == "rowid" for column in table.columns):
+            raise NotSupportedError(
+                f'published table "{table.name}" must have columns, and none named "rowid"',
+                hint="Rename the column, or publish the table with a column list.",
+            )
+        if folded(table.schema) in _DATABASES:
+            raise NotSupportedError(
+                f'schema "{table.schema}" of published table "{table.name}" has a reserved name',
+                hint="Rename the schema, or leave it out of the publication.",
+            )
 
 
 def _check_distinct(what: str, names: Sequence[str]) -> None:
@@ -53,9 +66,17 @@ def target_of(catalog: Catalog, mirrored: MirroredTable) -> Table:
     table = catalog.listed_table(*mirrored.key)
     if table is None:
         raise ProgrammingError(f'table "{mirrored.name}" does not exist', sqlstate="42P01")
-    if table.foreign_keys or any(trigger.table[1:] == table.key for trigger in triggers_of(catalog)):
+    if table.key in catalog.options:
         raise NotSupportedError(
-            f'table "{table.name}" cannot be mirrored because it has a foreign key or a trigger',
+            f'table "{table.name}" cannot be mirrored because it has a TTL or is a materialized view'
+        )
+    if (
+        catalog.linked_with(table)[1:]
+        or table.foreign_keys
+        or any(trigger.table[1:] == table.key for trigger in triggers_of(catalog))
+    ):
+        raise NotSupportedError(
+            f'table "{table.name}" cannot be mirrored because of a foreign key or a trigger',
             hint="Drop them. The publisher enforces its own.",
         )
     return table
@@ -68,7 +89,7 @@ def create_table(session: LocalSession, mirrored: MirroredTable, *, replaces: bo
     parts = [f"{quote_identifier(name)} {kind}" for name, kind in types.items()]
     key = ", ".join(map(quote_identifier, published.key))
     layout = "EVENLY"
-    if key and not any(types[name].endswith(("[]", "JSON")) for name in published.key):
+    if key and not any(types[name].endswith(_NOT_INDEXABLE) for name in published.key):
         parts, layout = [*parts, f"PRIMARY KEY ({key})"], f"HASH ({key})"
     if folded(mirrored.schema) != "main":
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(mirrored.schema)}").close()
@@ -97,12 +118,14 @@ def add_columns(
 ) -> bool:
     """Follow a change without a `conflict` in place. False if only a new copy can tell the values of existing rows."""
     before = mirrored.source
-    if now.storage != before.storage:
+    if (now.storage, now.membership) != (before.storage, before.membership):
         return False
     old = {column.number: column for column in before.columns}
     present = _types(session, mirrored)
     for column in now.columns:
         if column.number in old:
+            if not set(old[column.number].labels) <= set(column.labels):
+                return False
             continue
         values = source.values_of_old_rows(connection, now, column)
         if column.number <= before.last_number or folded(column.name) in present or len(values) != 1:
@@ -114,11 +137,20 @@ def add_columns(
     return True
 
 
-def prepare_for_copy(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> None:
-    """Give a table the published columns. What it loses by that is about to be replaced. It can be repeated."""
+def add_empty_columns(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> None:
+    """Give a table the published columns that it lacks, for a copy to fill."""
+    present = _types(session, mirrored)
+    for column in now.columns:
+        if folded(column.name) not in present:
+            _add_column(session, mirrored, column, None)
+
+
+def adopt_conflicts(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> None:
+    """Then make the changes that lose values. In the transaction of the copy, so that nobody sees them missing."""
     before = mirrored.source
     if mirrored.is_created and _key_types(before) != _key_types(now):
         create_table(session, replace(mirrored, source=now), replaces=True)
+        return
     wanted, present = {folded(column.name): column for column in now.columns}, _types(session, mirrored)
     obsolete = [
         old
@@ -129,9 +161,6 @@ def prepare_for_copy(session: LocalSession, mirrored: MirroredTable, now: Source
             local_type(new) != local_type(old) == present.get(folded(old.name)) and old.name not in before.key
         )
     ]
-    for column in now.columns:  # First, since a table cannot lose its last column.
-        if folded(column.name) not in present:
-            _add_column(session, mirrored, column, None)
     for old in obsolete:
         alter, name = f"ALTER TABLE {sql_name(mirrored)}", quote_identifier(old.name)
         if (new := wanted.get(folded(old.name))) is None:

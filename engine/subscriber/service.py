@@ -159,7 +159,12 @@ class SubscriptionService:
         records.put(self._gateway, name, None)
         with subscriber_session(self._open_session, name) as session:
             origins.drop(session, name)
-        return [Notice(f'dropped replication slot "{slot}" on publisher')] if is_dropped else []
+        if slot and not is_dropped:
+            message = (
+                f'replication slot "{slot}" was not found at {subscription.address}, and was not dropped'
+            )
+            return [Notice(message, sqlstate="01000", severity="WARNING")]
+        return [Notice(f'dropped replication slot "{slot}" on publisher')] if slot else []
 
     def _refresh(
         self, session: LocalSession, connection: Connection, subscription: Subscription, *, copy_data: bool

@@ -20,7 +20,7 @@ from ..types import quote_identifier, quote_string
 from .connection import Connection, SourceError
 from .pgoutput import lsn_text, parse_lsn
 
-_OLDEST_VERSION, _WITH_GENERATED_COLUMNS = 130000, 180000
+_OLDEST_VERSION, _WITH_SCHEMAS, _WITH_GENERATED_COLUMNS = 130000, 150000, 180000
 _COALESCE_S = 0.01
 """Waking for each transaction of a busy source would cost more than decoding it."""
 _RELEASE_S = 5.0
@@ -29,18 +29,24 @@ _RELEASE_S = 5.0
 # Through JSON, since the view has no column lists and row filters before version 15.
 _TABLES = """
     SELECT c.oid, n.nspname, c.relname, c.relnatts, c.relkind = 'p', to_jsonb(p),
+        concat_ws('/', pub.oid, {schemas}, (SELECT string_agg(oid::text, ',' ORDER BY oid) FROM pg_publication_rel
+            WHERE prpubid = pub.oid AND prrelid = ANY(ancestors || c.oid))),
         (SELECT to_jsonb((indkey::int2[])[0:indnkeyatts - 1]) FROM pg_index
             WHERE indrelid = c.oid AND indimmediate AND (indisreplident OR indisprimary)
             ORDER BY indisreplident DESC LIMIT 1),
         CASE WHEN c.relkind <> 'p' THEN c.relfilenode::text ELSE
             (SELECT md5(string_agg(relfilenode::text, ',' ORDER BY oid))
             FROM pg_partition_tree(c.oid) JOIN pg_class ON oid = relid) END,
-        CASE WHEN c.relispartition THEN
-            (SELECT jsonb_agg(relid::oid::int8) FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid) END
+        to_jsonb(ancestors::int8[])
     FROM pg_publication_tables p JOIN pg_namespace n ON n.nspname = p.schemaname
         JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = p.tablename
+        JOIN pg_publication pub ON pub.pubname = p.pubname,
+        LATERAL (SELECT ARRAY(
+            SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE c.relispartition AND relid <> c.oid
+        )) AS a(ancestors)
     WHERE p.pubname IN ({publications}) ORDER BY c.oid, p.pubname
 """
+_SCHEMAS = "(SELECT oid FROM pg_publication_namespace WHERE pnpubid = pub.oid AND pnnspid = n.oid)"
 _COLUMNS = """
     WITH RECURSIVE columns AS (
         SELECT * FROM pg_attribute WHERE attrelid IN ({tables}) AND attnum > 0 AND NOT attisdropped
@@ -53,11 +59,12 @@ _COLUMNS = """
         WHERE typtype = 'd' OR (typinput = 'array_in'::regproc AND typdelim = ',')
     ), types AS (
         SELECT DISTINCT ON (start) start, modifier, dimensions,
-            CASE WHEN typnamespace = 'pg_catalog'::regnamespace THEN typname ELSE 'text' END AS base
+            CASE WHEN typnamespace = 'pg_catalog'::regnamespace THEN typname ELSE 'text' END AS base,
+            (SELECT jsonb_agg(oid || ' ' || enumlabel ORDER BY oid) FROM pg_enum WHERE enumtypid = t.oid) AS labels
         FROM chain JOIN pg_type t ON t.oid = type ORDER BY start, depth DESC
     )
     SELECT attrelid, attnum, attname, base, greatest(atttypmod, modifier),
-        greatest(dimensions, attndims * sign(dimensions)), attgenerated <> ''
+        greatest(dimensions, attndims * sign(dimensions)), attgenerated <> '', labels
     FROM columns JOIN types ON start = atttypid ORDER BY attrelid, attnum
 """
 _SLOT = """
@@ -117,32 +124,31 @@ def published_tables(connection: Connection, publications: Sequence[str]) -> dic
             hint=f"Run CREATE PUBLICATION {missing[0]} FOR TABLE … in the published database.",
         )
     entries: dict[int, list[list[Any]]] = defaultdict(list)
-    for oid, *entry in connection.query(_TABLES.format(publications=names)):
+    schemas = _SCHEMAS if connection.server_version >= _WITH_SCHEMAS else "NULL"
+    for oid, *entry in connection.query(_TABLES.format(publications=names, schemas=schemas)):
         entries[int(oid)].append(entry)
     columns = _columns(connection, entries) if entries else {}
     return {
         oid: _table(oid, some, columns[oid])
         for oid, some in entries.items()
-        if entries.keys().isdisjoint(json.loads(some[0][-1] or "[]"))  # Else it is published as its root.
+        if entries.keys().isdisjoint(json.loads(some[0][-1]))  # Else it is published as its root.
     }
 
 
 def _columns(connection: Connection, oids: Collection[int]) -> dict[int, list[SourceColumn]]:
     found: dict[int, list[SourceColumn]] = defaultdict(list)
     rows = connection.query(_COLUMNS.format(tables=", ".join(map(str, oids))))
-    for oid, number, name, base, modifier, dimensions, is_generated in rows:
+    for oid, number, name, base, modifier, dimensions, is_generated, labels in rows:
         if is_generated == "t" and connection.server_version < _WITH_GENERATED_COLUMNS:
             continue
-        if int(dimensions) > 1:
-            found[int(oid)].append(SourceColumn(int(number), name, "text"))
-        else:
-            found[int(oid)].append(SourceColumn(int(number), name, base, int(modifier), dimensions == "1"))
+        kind = ("text", -1, False) if int(dimensions) > 1 else (base, int(modifier), dimensions == "1")
+        found[int(oid)].append(SourceColumn(int(number), name, *kind, tuple(json.loads(labels or "[]"))))
     return found
 
 
 def _table(oid: int, entries: list[list[Any]], columns: list[SourceColumn]) -> SourceTable:
     """entries: its rows of `_TABLES`, one for each publication."""
-    schema, name, last_number, is_partitioned, _, key_numbers, storage, _ = entries[0]
+    schema, name, last_number, is_partitioned, _, _, key_numbers, storage, _ = entries[0]
     published = [json.loads(entry[4]) for entry in entries]
     lists = {frozenset(one.get("attnames") or (column.name for column in columns)) for one in published}
     listed = {tuple(column for column in columns if column.name in names) for names in lists}
@@ -162,6 +168,7 @@ def _table(oid: int, entries: list[list[Any]], columns: list[SourceColumn]) -> S
         int(last_number),
         storage or "",
         is_partitioned == "t",
+        " ".join(entry[5] for entry in entries),
     )
 
 

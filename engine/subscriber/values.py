@@ -1,7 +1,7 @@
 """PostgreSQL's types as DuckDB's, and the conversion of their text. Copies and changes both arrive as text.
 
-Promises: a value that its column cannot hold is an error, never rounded or dropped. A type without an exact
-counterpart is stored as its text.
+Promises: a value that its `local_type` cannot hold is an error, never rounded or dropped. A type without an exact
+counterpart is stored as its text. To a type that the user has chosen, values are cast as by an INSERT.
 """
 
 from __future__ import annotations

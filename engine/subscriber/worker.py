@@ -251,13 +251,14 @@ class _Attempt:
                 raise RestartError("a published table has new columns")
 
     def _changed_tables(self) -> list[tuple[MirroredTable, SourceTable]]:
-        """The followed tables whose columns have changed without a conflict, and how they are now."""
+        """The followed tables that have changed without a conflict, and how they are now."""
         published = source.published_tables(self._control, self._subscription.publications)
         self._verified_at_s, changed = time.monotonic(), []
         for at, table in enumerate(self._ready):
             if reason := schema.conflict(table.source, published.get(table.source.oid)):
                 raise unfollowable(self._name, table, reason)
-            if (now := published[table.source.oid]).columns != table.source.columns:
+            now = published[table.source.oid]
+            if (now.columns, now.membership) != (table.source.columns, table.source.membership):
                 changed.append((table, now))
             elif now != table.source:
                 self._ready[at] = self._record(replace(table, source=now))
@@ -283,11 +284,13 @@ class _Attempt:
             with about(self._name, table):
                 self._copy_table(snapshot, table)
         self._commit(lsn, self._subscription.generation)
+        for table in tables:  # After a crash before this, the table only seems to have changed again.
+            self._record(table)
         self._progress.estimated_rows = self._progress.copied_rows
         log.info("subscription %s: copied %d rows", self._name, self._progress.copied_rows)
 
     def _prepare(self, snapshot: Connection) -> Sequence[MirroredTable]:
-        """The pending tables, with the columns that they have in the snapshot."""
+        """Begin the transaction; the pending tables, with the columns that they have in the snapshot."""
         published = source.published_tables(snapshot, self._subscription.publications)
         for table in self._pending:
             if table.source.oid not in published:
@@ -298,13 +301,16 @@ class _Attempt:
             latest = source.published_tables(self._control, self._subscription.publications)
         if any(latest.get(now.oid) != now for now in wanted):
             raise RestartError("a published table was rewritten after the snapshot")
-        prepared = []
-        for table, now in zip(self._pending, wanted, strict=True):
+        pairs = list(zip(self._pending, wanted, strict=True))
+        for table, now in pairs:
             with about(self._name, table):
                 schema.check_names([now])
-                schema.prepare_for_copy(self._session, table, now)
-            prepared.append(self._record(replace(table, source=now, copied_number=now.last_number)))
-        return prepared
+                schema.add_empty_columns(self._session, table, now)
+        self._session.execute("BEGIN").close()
+        for table, now in pairs:
+            with about(self._name, table):
+                schema.adopt_conflicts(self._session, table, now)
+        return [replace(table, source=now, copied_number=now.last_number) for table, now in pairs]
 
     def _copy_table(self, snapshot: Connection, table: MirroredTable) -> None:
         names = [column.name for column in table.source.columns]

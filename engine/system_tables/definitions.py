@@ -7,11 +7,13 @@ Leaves to others: the rows (`.dump` of the shell), all of it as files (`running/
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from ..catalog.table_options import set_clause
 from ..coordination.cluster_settings import replicas_of
 from ..gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline, triggers
+from ..shards.names import user_table
 from ..sql.declared_types import POSTGRESQL, declared_types, redeclared
 from ..types import Row
 from .grouped import clause_of
@@ -34,8 +36,17 @@ def _definitions(gateway: Gateway) -> list[Row]:
         definitions = made.made + comments(gateway, made.connection)
     texts = [(one, _statement(gateway, one)) for one in definitions]
     texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
+    texts += _options(gateway)
     texts += [(view, left_out(view)) for view in made.missing]
     return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
+
+
+def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
+    """They come last, since a materialized view takes no rows."""
+    for key, options in sorted(gateway.catalog.options.items()):
+        if (table := gateway.catalog.listed_table(*key)) is not None:
+            sql = f"ALTER TABLE {user_table(table)} {set_clause(options.settings)};"
+            yield Definition("options", table.schema, table.name, sql), sql
 
 
 def _statement(gateway: Gateway, definition: Definition) -> str:
@@ -75,8 +86,7 @@ TABLES = (
                 "kind",
                 "VARCHAR",
                 "`schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `unique key`,"
-                " `foreign key` or"
-                " `trigger`",
+                " `foreign key`, `trigger` or `options`",
             ),
             Shown("schema_name", "VARCHAR", "schema"),
             Shown("name", "VARCHAR", "object name; the table's for an index or trigger"),

@@ -30,6 +30,7 @@ _READING = frozenset(
         StatementKind.ADMIN,
         StatementKind.PARTITIONS,
         StatementKind.SUBSCRIBE,
+        StatementKind.MATERIALIZED,
         StatementKind.TRANSACTION,
         StatementKind.EMPTY,
     }

@@ -77,6 +77,7 @@ DEFINITIONS = frozenset(
         StatementKind.DROP,
         StatementKind.ALTER,
         StatementKind.COMMENT,
+        StatementKind.MATERIALIZED,
     }
 )
 OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
 
-_BEHIND_ROWS = ("unique key", "foreign key", "trigger")
+_BEHIND_ROWS = ("unique key", "foreign key", "trigger", "options")
 """The kinds of statements in `duckraft.definitions` that come behind the rows."""
 
 

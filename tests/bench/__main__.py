@@ -36,6 +36,7 @@ from . import (
     quack,
     reads,
     reshard,
+    retention,
     route,
     shell,
     spread,
@@ -67,6 +68,7 @@ def main() -> None:
 
 main.add_command(analytics.tpcds)
 main.add_command(mirror.mirror)
+main.add_command(retention.retention)
 main.add_command(oltp.oltp)
 main.add_command(operations.operations)
 main.add_command(upgrade.upgrade)

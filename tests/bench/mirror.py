@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import os
 import random
 import statistics
@@ -13,10 +12,9 @@ from functools import partial
 from pathlib import Path
 
 import click
+import duckdb
 import psutil
 import psycopg
-import pyarrow.csv
-import pyarrow.parquet
 
 from duckraft.engine.types import quote_string
 from duckraft.proxy.client import connect_remote
@@ -262,12 +260,15 @@ def _load_tpch(address):
     with psycopg.connect(address, autocommit=True) as connection:
         connection.execute(tpch_data.plain_schema())
         for table, key in _TPCH_KEYS.items():
-            with connection.cursor().copy(f"COPY {table} FROM STDIN (FORMAT csv)") as copy:
-                for rows in pyarrow.parquet.ParquetFile(tpch_data.file(table, folder)).iter_batches():
-                    pyarrow.csv.write_csv(
-                        rows, text := io.BytesIO(), pyarrow.csv.WriteOptions(include_header=False)
-                    )
-                    copy.write(text.getvalue())
+            with (
+                tempfile.NamedTemporaryFile() as file,
+                connection.cursor().copy(f"COPY {table} FROM STDIN (FORMAT csv)") as copy,
+            ):
+                duckdb.read_parquet(str(tpch_data.file(table, folder))).write_csv(
+                    file.name, header=False, use_tmp_file=False
+                )
+                while text := file.read(1 << 20):
+                    copy.write(text)
             connection.execute(f"ALTER TABLE {table} ADD PRIMARY KEY ({key})")
         for sql in (*(f"CREATE INDEX ON {one}" for one in _TPCH_INDEXES), "VACUUM ANALYZE", "CHECKPOINT"):
             connection.execute(sql)

@@ -58,6 +58,22 @@ def test_lists(server: Server, command: str, expected: list[str]) -> None:
         assert text in done.stdout
 
 
+def test_materialized_views(server: Server) -> None:
+    assert (
+        server.psql("-c", "CREATE MATERIALIZED VIEW answer AS SELECT 42 AS n").stdout
+        == "CREATE MATERIALIZED VIEW\n"
+    )
+    try:
+        assert "answer | materialized view" in server.psql("-c", "\\dm").stdout
+        assert "answer" not in server.psql("-c", "\\dt").stdout
+        described = server.psql("-c", "\\d+ answer").stdout
+        assert 'Materialized view "public.answer"' in described
+        assert "SELECT 42 AS n;" in described
+        assert server.psql("-Atc", "SELECT matviewname, ispopulated FROM pg_matviews").stdout == "answer|t\n"
+    finally:
+        server.psql("-c", "DROP MATERIALIZED VIEW answer")
+
+
 def test_d_of_what_is_not_there(server: Server) -> None:
     assert 'Did not find any relation named "nosuch"' in server.psql("-c", r"\d nosuch").stderr
 

@@ -23,7 +23,7 @@ _MONITORED = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
-        *("archive", "backups", "certificates", "standby", "subscriptions"),
+        *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
     }
 )
 

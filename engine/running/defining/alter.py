@@ -54,6 +54,7 @@ from .rebuilt import rebuilt
 from .replicating import set_mode
 from .sequences import alter_sequence, with_owner_renamed
 from .shard_changes import Writers
+from .table_options import check_keeps_ttl_column, set_options, sets_options
 
 _NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCHAR", "TEXT"})
 """Common types to which a shard key is refused at once. Any other is, after the shards have tried it."""
@@ -77,6 +78,9 @@ def alter(context: Context, sql: str) -> Result:
             sqlstate="42809",
             position=lexemes[1].start + 1,
         )
+    if sets_options(action := action_of(sql)):
+        set_options(context, table, sql, action)
+        return Result((), "ALTER TABLE")
     rest = action_of(text)
     if add_primary_key(gateway, connections, table, text, rest) or alter_constraint(
         context, table, text, rest
@@ -114,6 +118,8 @@ def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys
     sql, keys = altered_keys(table, sql, action_of(sql))
     keys.before(context.gateway.catalog, table)
     rest = action_of(as_duckdb(sql)[0])
+    for changed in (keys.dropped, keys.retyped, *(renamed_column(rest) or ())[:1]):
+        check_keeps_ttl_column(context.gateway.catalog, table, changed)
     for key in table.shard_key:
         is_retyped = key.lower() == keys.retyped and not keeps_type(table, rest)
         if key.lower() == keys.dropped or (is_retyped and not _only_widens(table, key.lower(), rest)):

@@ -18,7 +18,7 @@ from ...sql.within import changes_within
 from ...storage.returning import WantsExact
 from ...system_tables.filling import fill_system_tables
 from ...types import Parameters
-from .. import mirrors
+from .. import derived_tables
 from ..context import Context
 from ..reading.own_rows import changing_own
 from ..reading.row_numbers import with_rowids
@@ -27,7 +27,9 @@ from .temporary import is_about_temporary, note_change
 if TYPE_CHECKING:
     from .write_target import WriteTarget
 
-_RUN_NOTHING = frozenset({StatementKind.PREPARED, StatementKind.CREATE_DEFINITION})
+_RUN_NOTHING = frozenset(
+    {StatementKind.PREPARED, StatementKind.CREATE_DEFINITION, StatementKind.MATERIALIZED}
+)
 """Kinds that only keep the statement which they have in them."""
 
 
@@ -114,7 +116,7 @@ def _run(
         transaction.check_may_write(statement.kind.value.upper())
         targets = context.gateway.shared(WriteTargets).of(statement, parameters)
         for target in targets:
-            mirrors.check_write(context, target.table)
+            derived_tables.check_write(context, target.table, sql)
         targets = narrowed(context, statement, parameters, targets)
         if sql.startswith(LOCKED, sql.find(" ")) and is_coordinator(context.gateway, context.client):
             targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)

@@ -15,7 +15,7 @@ from ...sql.classify import begins_as_write
 from ...sql.insert import parse_insert
 from ...transactions.transaction import State
 from ...types import Parameters
-from .. import mirrors
+from .. import derived_tables
 from ..context import Context
 from .insert import check_listed
 from .returning import exactly, wants_exact
@@ -56,7 +56,7 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
     connections.wants_exact = exact
     with transactions.changing(sql) as transaction:
         transaction.check_may_write(shape.verb)
-        mirrors.check_write(context, table)
+        derived_tables.check_write(context, table, sql)
         transactions.lock_catalog()
         target = WriteTarget(table, (known.shard,), known.keys)
         participant = participant_of(context.gateway, connections, table)

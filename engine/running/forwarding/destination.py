@@ -55,6 +55,7 @@ _PLACES: dict[StatementKind, Destination] = {
     StatementKind.ADMIN: Destination.HERE,
     StatementKind.PARTITIONS: Destination.HERE,
     StatementKind.SUBSCRIBE: Destination.HERE,
+    StatementKind.MATERIALIZED: Destination.HERE,
     StatementKind.TRANSACTION: Destination.HERE,
     StatementKind.PREPARED: Destination.LISTING,
     StatementKind.FILES: Destination.LISTING,
@@ -98,6 +99,7 @@ DEFINITIONS = frozenset(
 """Kinds that change the catalog."""
 
 _ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION"})
+_LISTS_OF_PRIMARY = frozenset({"archive", "standby", "subscriptions", "jobs"})
 _LISTS_OF_CATALOG = frozenset({"tables", "shards", "columns", "statistics", "users", "roles", "grants"})
 """System tables that tell what nodes share; the others tell of nodes, most of all when these have lost each other."""
 
@@ -161,12 +163,8 @@ class Destinations:
         if place is Destination.HERE or (statement.kind is StatementKind.PREPARED and runs_prepared(sql)):
             return Destination.HERE
         match statement.kind:
-            case StatementKind.SHOW_CATALOG if statement.object_kind in (
-                "archive",
-                "standby",
-                "subscriptions",
-            ):
-                # The primary sends, or follows. A transaction is not to begin there only for that.
+            case StatementKind.SHOW_CATALOG if statement.object_kind in _LISTS_OF_PRIMARY:
+                # Only the primary does that work. A transaction is not to begin there only for that.
                 is_alone = context.connections.transactions.explicit is None
                 return Destination.PRIMARY if is_alone else Destination.HERE
             case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:

@@ -109,6 +109,7 @@ _DRAWS_NOTHING_HERE = frozenset(
         StatementKind.CHECKPOINT,
         StatementKind.PARTITIONS,
         StatementKind.SUBSCRIBE,
+        StatementKind.MATERIALIZED,
     }
 )
 

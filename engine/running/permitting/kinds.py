@@ -24,7 +24,7 @@ _Check = Callable[[Checker, Statement], None]
 _FREE = frozenset(
     {
         *(StatementKind.EMPTY, StatementKind.TRANSACTION, StatementKind.ACCESS),
-        *(StatementKind.PARTITIONS, StatementKind.SUBSCRIBE),
+        *(StatementKind.PARTITIONS, StatementKind.SUBSCRIBE, StatementKind.MATERIALIZED),
     }
 )
 """What everybody may, or who runs it checks."""

@@ -36,6 +36,10 @@ _PROJECT = {
         {{ config(materialized='table', indexes=[{'columns': ['name'], 'unique': True}]) }}
         select name, sum(amount) as total from {{ ref('named_orders') }} group by 1
     """,
+    "models/daily.sql": """
+        {{ config(materialized='materialized_view', indexes=[{'columns': ['day']}]) }}
+        select day, count(*) as orders from {{ ref('merged') }} group by 1
+    """,
     **{
         f"models/{name}.sql": f"""
             {{{{ config(materialized='incremental', unique_key='id', incremental_strategy='{strategy}') }}}}
@@ -79,11 +83,12 @@ def run(place: Place) -> Steps:
     target = f"host: {place.host}, port: {place.port}, user: {place.user}, dbname: {place.database}"
     output = f"{{type: postgres, {target}, password: '', schema: public, threads: 4}}"
     place.write({**_PROJECT, "profiles.yml": f"shop: {{target: dev, outputs: {{dev: {output}}}}}"})
-    assert "PASS=10 WARN=0 ERROR=0" in dbt("build")
+    assert "PASS=11 WARN=0 ERROR=0" in dbt("build")
     assert place.rows("SELECT name, total FROM totals ORDER BY 1") == [("Ada", 29.5), ("Bob", 5.25)]
     yield "build"
     place.write(_LATER)
-    assert "PASS=10 WARN=0 ERROR=0" in dbt("build")
+    assert "PASS=11 WARN=0 ERROR=0" in dbt("build")
+    assert place.rows("SELECT orders FROM daily ORDER BY day") == [(1,), (2,), (1,)]
     for model in ("merged", "replaced"):
         assert place.rows(f"SELECT id, amount FROM {model} ORDER BY 1") == [(1, 9.5), (2, 20), (3, 6), (4, 1)]
     history = place.rows("SELECT city, dbt_valid_to IS NULL FROM snapshots.history ORDER BY 1")

@@ -91,6 +91,56 @@ def test_changes_that_the_stream_does_not_show_are_noticed(mirror, monkeypatch):
     mirror.rows("DELETE FROM t")  # It is an ordinary table now.
 
 
+@pytest.mark.sql("embedded")
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [
+            "ALTER TABLE t ADD c int",
+            "UPDATE t SET c = 7",
+            "ALTER PUBLICATION p SET TABLE t (id, v, n, c), moods",
+        ],
+        [
+            "ALTER PUBLICATION p DROP TABLE t",
+            "UPDATE t SET n = 9",
+            "ALTER PUBLICATION p ADD TABLE t (id, v, n)",
+        ],
+        ["DROP PUBLICATION p", "UPDATE t SET n = 9", "CREATE PUBLICATION p FOR TABLE t, moods"],
+        ["ALTER TYPE mood RENAME VALUE 'a' TO 'z'", "UPDATE moods SET n = 5 WHERE n = 1"],
+    ],
+    ids=["column list", "table", "publication", "enum"],
+)
+def test_what_was_never_sent_is_copied_again(mirror, steps):
+    mirror.subscribe(
+        f"{TABLES}; CREATE TYPE mood AS ENUM ('a'); CREATE TABLE moods AS SELECT n, 'a'::mood FROM t;"
+        "ALTER TABLE moods REPLICA IDENTITY FULL",
+        "TABLE t (id, v, n), moods",
+    )
+    mirror.wait()
+    mirror.rows("ALTER SUBSCRIPTION s DISABLE")
+    for sql in steps:
+        mirror.publisher.run(sql)
+    mirror.rows("ALTER SUBSCRIPTION s ENABLE")
+    mirror.check("t", "moods")
+
+
+@pytest.mark.parametrize("column", ["id", "n"])
+def test_a_refresh_whose_copy_fails_loses_nothing(mirror, column):
+    mirror.subscribe(TABLES)
+    mirror.wait()
+    mirror.rows("ALTER SUBSCRIPTION s DISABLE")
+    mirror.publisher.run(
+        f"ALTER TABLE t ALTER {column} TYPE numeric; UPDATE t SET {column} = 'NaN' WHERE id = 1"
+    )
+    mirror.rows("ALTER SUBSCRIPTION s REFRESH PUBLICATION")
+    mirror.rows("ALTER SUBSCRIPTION s ENABLE")
+    assert "NaN" in mirror.stopped().error
+    assert mirror.rows("FROM t ORDER BY id") == [(1, "a", 1), (2, "b", 2)]
+    mirror.publisher.run(f"UPDATE t SET {column} = 1.5 WHERE v = 'a'")
+    mirror.rows("ALTER SUBSCRIPTION s ENABLE")
+    mirror.check("SELECT id::float8, n::float8 FROM t")
+
+
 def test_a_renamed_table_keeps_its_name_here(mirror):
     mirror.subscribe(TABLES)
     mirror.wait()
@@ -106,6 +156,8 @@ def test_a_renamed_table_keeps_its_name_here(mirror):
     [
         ("SELECT 1", 'CREATE TABLE t (a int); CREATE TABLE "T" (a int)', "differ only in case"),
         ("SELECT 1", 'CREATE TABLE t (a int, "A" int)', "differ only in case"),
+        ("SELECT 1", "CREATE TABLE t (rowid int)", "rowid"),
+        ("SELECT 1", "CREATE SCHEMA temp; CREATE TABLE temp.t (a int)", "reserved name"),
         (
             "CREATE TABLE t AS SELECT 1 AS a",
             "CREATE TABLE a (a int); CREATE TABLE t (a int)",

@@ -42,6 +42,7 @@ def refusal(session, sql):
         (f"CREATE SUBSCRIPTION s CONNECTION '{NOWHERE} password=a hunter2' PUBLICATION p", "42601"),
         ("CREATE SUBSCRIPTION s CONNECTION 'postgresql://u:a@hunter2@127.0.0.1:1/d' PUBLICATION p", "42601"),
         ("CREATE SUBSCRIPTION s CONNECTION 'postgresql://u:hunter2/a@127.0.0.1:1/d' PUBLICATION p", "42601"),
+        (f"CREATE SUBSCRIPTION s CONNECTION '{NOWHERE};password=hunter2' PUBLICATION p", "42601"),
         ("CREATE SUBSCRIPTION s 'password=hunter2' PUBLICATION p", "42601"),
         ("CREATE SUBSCRIPTION s CONNECTION 'password='hunter2'' PUBLICATION p", "42601"),
         (f"CREATE SUBSCRIPTION s CONNECTION '{NOWHERE}' PUBLICATION p WITH ('password=hunter2')", "42601"),
@@ -115,6 +116,9 @@ def test_mirrored_tables_refuse_other_writes_until_the_subscription_is_dropped(m
         "CREATE TRIGGER h AFTER INSERT ON t FOR EACH STATEMENT DELETE FROM mine",
     ):
         assert refusal(mirror.session, sql).sqlstate == "2BP01", sql
+    assert (
+        refusal(mirror.session, "CREATE TABLE c (id INT REFERENCES t ON DELETE CASCADE)").sqlstate == "42809"
+    )
     mirror.rows("CREATE INDEX i ON t (v)")
     mirror.publisher.run("UPDATE t SET v = 7")
     mirror.check("t")

@@ -68,6 +68,17 @@ def test_a_table_without_a_key_keeps_its_duplicates(mirror):
     mirror.check("SELECT n, span::text, v FROM t")
 
 
+@pytest.mark.sql("embedded")
+def test_odd_names_and_a_key_that_cannot_be_indexed(mirror):
+    mirror.subscribe(
+        'CREATE TABLE excluded (id int PRIMARY KEY, t int); CREATE TABLE spans ("a ""b" interval PRIMARY KEY, t int);'
+        "INSERT INTO excluded VALUES (1, 1); INSERT INTO spans VALUES ('1 day', 1)"
+    )
+    mirror.wait()
+    mirror.publisher.run("UPDATE excluded SET t = 2; UPDATE spans SET t = 2")
+    mirror.check("excluded", "spans")
+
+
 def test_other_replica_identities(mirror):
     mirror.subscribe(
         "CREATE TABLE whole (id int PRIMARY KEY, v int); ALTER TABLE whole REPLICA IDENTITY FULL;"

@@ -16,7 +16,9 @@ from ....sql.lexer import significant
 from ....sql.names import name_at
 from ....sql.statement import Statement
 from ....sql.target import name_of_target, start_of_target
+from ..alter import action_of
 from ..renewed_indexes import tables_naming
+from ..table_options import sets_options
 
 _KEEPS_VALUES = (
     ("SET", "DEFAULT"),
@@ -33,6 +35,8 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
     if not name or gateway.is_elsewhere(name):
         return [], False
     words = [lexeme.upper for lexeme in significant(statement.text)[:3]]
+    if sets_options(action_of(statement.text)):
+        return [], False
     if statement.kind is StatementKind.CREATE_DEFINITION:
         # An index has entries by what a macro has meant: it must be made again, though its text is the same.
         kind = "MACRO" if statement.object_kind == "FUNCTION" else statement.object_kind
@@ -81,7 +85,12 @@ def _loses_nothing(sql: str) -> bool:
             return False  # A field: the struct gets another type.
         case ["ADD", "COLUMN", _, ".", *_] | ["ADD", _, ".", *_]:
             return False
-        case ["ADD", *_] | ["DROP" | "RENAME" | "VALIDATE", "CONSTRAINT", *_] | ["SET", "REPLICATION", *_]:
+        case (
+            ["ADD", *_]
+            | ["DROP" | "RENAME" | "VALIDATE", "CONSTRAINT", *_]
+            | ["SET", "REPLICATION", *_]
+            | ["SET" | "RESET", "(", *_]
+        ):
             return True
         case ["ALTER", "COLUMN", _, verb, what, *_] | ["ALTER", _, verb, what, *_]:
             return (verb, what) in _KEEPS_VALUES

@@ -212,12 +212,12 @@ def _over_groups(before: Catalog, now: Catalog) -> dict[Key, GroupedTable]:
 
 
 def _restore_tables(gateway: Gateway, before: Catalog, images: list[Image]) -> None:
-    """Make tables again, with their owners and grants, as one change."""
+    """Make tables again, with their owners, grants and options, as one change."""
     now = after = gateway.catalog
     for table in before.ready_tables():
         if now.table(*table.key) != table:
             after = after.with_table(table)
-    after = after.with_access(before.access.with_roles_of(now.access))
+    after = replace(after.with_access(before.access.with_roles_of(now.access)), options=before.options)
     statements: dict[int, list[Composed]] = {}
     for home, sql in restoring(gateway, images):
         statements.setdefault(home, []).append(Composed(((sql, None),)))

@@ -30,7 +30,7 @@ from ....transactions.row_cache import INEXACT, page_of
 from ....transactions.transaction import State, Transaction
 from ....transactions.write_set import UNKNOWN, WriteSet
 from ....types import Parameters, Row
-from ... import mirrors
+from ... import derived_tables
 from ...context import Context
 from ...reading.memory import limit_bytes
 from ..drawn_values import keys_drawn
@@ -163,12 +163,10 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
         return "the session has macros or settings that may change its meaning"
     if plan.columns and (context.kept or _needs_arrow(context, plan, sql)):
         return "the session wants the result in a form that only DuckDB gives"
-    if (
-        context.gateway.catalog.subscriptions
-        and plan.verb != "SELECT"
-        and mirrors.guard_of(context, plan.table.table)
-    ):
-        return "a subscription maintains the table"
+    catalog = context.gateway.catalog
+    may_be_derived = (catalog.subscriptions or catalog.options) and plan.verb != "SELECT"
+    if may_be_derived and derived_tables.is_guarded(context, plan.table.table):
+        return "the table is a mirror or a materialized view"
     transactions = context.connections.transactions
     watches = transactions.shared.watches
     if watches.all and plan.verb != "SELECT" and watches.covers(plan.table.table.key):

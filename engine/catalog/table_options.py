@@ -1,0 +1,37 @@
+"""What `ALTER TABLE … SET (…)` says of a table: its retention, or the query that makes it a materialized view.
+
+They are kept beside the tables, as owners are, since no shard needs them and no layout changes them.
+"""
+
+from __future__ import annotations
+
+from ..lazy import dataclass
+from ..types import quote_string
+
+
+@dataclass(frozen=True, slots=True)
+class TableOptions:
+    """ttl, refresh_interval: intervals as the user wrote them; empty for none. query: empty for an ordinary table.
+
+    is_trusted: whether they were set by somebody who may do everything, which matters while the table has no owner.
+    """
+
+    ttl: str = ""
+    ttl_column: str = ""
+    query: str = ""
+    refresh_interval: str = ""
+    is_populated: bool = True
+    is_trusted: bool = False
+
+    @property
+    def settings(self) -> dict[str, str]:
+        """Those that are not the defaults, by their names in SQL."""
+        texts = {name: getattr(self, name) for name in ("ttl", "ttl_column", "query", "refresh_interval")}
+        return {name: text for name, text in texts.items() if text} | (
+            {} if self.is_populated else {"populated": "false"}
+        )
+
+
+def set_clause(settings: dict[str, str]) -> str:
+    """What follows the name in the ALTER TABLE that sets these."""
+    return f"SET ({', '.join(f'{name} = {quote_string(value)}' for name, value in settings.items())})"

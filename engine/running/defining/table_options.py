@@ -1,0 +1,135 @@
+"""`ALTER TABLE … SET (name = value, …)` and `RESET (name, …)`. They change only the catalog.
+
+The caller holds the write lock. All functions raise errors.Error.
+Leaves to others: acting on the options (`running/materialized.py`, `running/jobs.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from ...catalog.model import Catalog, Table
+from ...catalog.table_options import TableOptions
+from ...errors import DataError, ProgrammingError
+from ...gateway.gateway import Gateway
+from ...sql.classify import StatementKind
+from ...sql.lexer import Lexeme
+from ...sql.statement import Statement
+from ...sql.words import Words
+from ...storage import duck
+from ..context import Context
+from ..permitting import permission
+
+_NAMES = ("ttl", "ttl_column", "refresh_interval", "query", "populated")
+_USAGE = f"ALTER TABLE name {{SET (option = 'value', …) | RESET (option, …)}}, with the options {', '.join(_NAMES)}"
+
+
+def sets_options(action: Sequence[Lexeme]) -> bool:
+    """Whether this follows the name in an ALTER TABLE."""
+    return len(action) > 1 and action[0].upper in ("SET", "RESET") and action[1].text == "("
+
+
+def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexeme]) -> None:
+    """Run such a statement."""
+    gateway = context.gateway
+    before = gateway.catalog.options.get(table.key, TableOptions())
+    changes = _parse(sql, action)
+    if changes.get("ttl") == "":
+        changes.setdefault("ttl_column", "")
+    settings = before.settings | changes
+    populated = settings.pop("populated", "").lower() or "true"
+    if populated not in ("true", "false"):
+        raise ProgrammingError("populated requires a Boolean value", sqlstate="22023")
+    is_trusted = gateway.access.may_everything(context.client) and (
+        before.is_trusted or "query" in changes or not before.query
+    )
+    options = TableOptions(**settings, is_populated=populated == "true", is_trusted=is_trusted)
+    _check_combination(gateway.catalog, table, options)
+    if options.ttl:
+        _check_ttl_column(table, options.ttl_column)
+    for name in ("ttl", "refresh_interval"):
+        if changes.get(name):
+            seconds_of(gateway, changes[name], name)
+    if changes.get("query"):
+        check_is_query(options.query)
+        permission.check(context, Statement(options.query))
+    others = {key: one for key, one in gateway.catalog.options.items() if key != table.key}
+    kept = others | ({table.key: options} if options.settings else {})
+    gateway.catalogs.publish(replace(gateway.catalog.next_version(), options=kept))
+
+
+def check_is_query(sql: str) -> None:
+    """Refuse what cannot define a materialized view."""
+    if Statement(sql).kind is not StatementKind.QUERY:
+        raise ProgrammingError(
+            "a materialized view must be defined by a query that only reads", sqlstate="42P17"
+        )
+
+
+def seconds_of(gateway: Gateway, interval: str, name: str) -> float:
+    """The length of a positive interval, with months of 30 days. name: of its option."""
+    with gateway.asking(about_rows=False) as connection:
+        ((seconds,),) = duck.rows(connection, "SELECT system.main.epoch(TRY_CAST(? AS INTERVAL))", [interval])
+    if seconds is None or seconds <= 0:
+        raise DataError(
+            f'invalid value for "{name}": "{interval}"',
+            sqlstate="22023",
+            hint="Specify a positive interval, such as '5 minutes' or '30 days'.",
+        )
+    return float(seconds)
+
+
+def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) -> None:
+    """Refuse to drop, rename or retype the column by which rows expire."""
+    options = catalog.options.get(table.key)
+    if options is not None and changed and options.ttl_column.lower() == changed.lower():
+        raise ProgrammingError(
+            f'cannot change column "{changed}" because the TTL of table "{table.name}" depends on it',
+            sqlstate="2BP01",
+            hint=f"Run ALTER TABLE {table.name} RESET (ttl) first.",
+        )
+
+
+def _parse(sql: str, action: Sequence[Lexeme]) -> dict[str, str]:
+    """The new values by name; empty for those that are reset."""
+    words = Words(sql, _USAGE)
+    words.index = words.lexemes.index(action[0]) + 2
+    changes: dict[str, str] = {}
+    while not changes or words.take(","):
+        position, name = words.position, words.name().lower()
+        if name not in _NAMES:
+            raise ProgrammingError(
+                f'unrecognized parameter "{name}"', sqlstate="22023", hint=_USAGE, position=position
+            )
+        changes[name] = ""
+        if action[0].upper == "SET":
+            words.expect("=")
+            changes[name] = words.value()
+    words.expect(")")
+    words.finish()
+    return changes
+
+
+def _check_combination(catalog: Catalog, table: Table, options: TableOptions) -> None:
+    if bool(options.ttl) != bool(options.ttl_column):
+        problem = "ttl and ttl_column must be set together"
+    elif not options.query and (options.refresh_interval or not options.is_populated):
+        problem = "refresh_interval and populated apply only to materialized views"
+    elif options.query and options.ttl:
+        problem = "a materialized view cannot have a TTL"
+    elif options.settings and catalog.subscription_of(table.key) is not None:
+        problem = "only its subscription may change a mirrored table"
+    else:
+        return
+    raise ProgrammingError(problem, sqlstate="22023")
+
+
+def _check_ttl_column(table: Table, name: str) -> None:
+    column = next((one for one in table.columns if one.name.lower() == name.lower()), None)
+    if column is None:
+        raise ProgrammingError(f'column "{name}" of table "{table.name}" does not exist', sqlstate="42703")
+    if not column.type.startswith(("DATE", "TIMESTAMP")) or column.type.endswith("]"):
+        raise ProgrammingError(
+            f'ttl_column "{name}" must be a date or a timestamp, not {column.type}', sqlstate="42804"
+        )

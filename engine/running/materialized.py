@@ -1,0 +1,98 @@
+"""Materialized views. One is a table whose options have a query, so it is stored, sharded and backed up as any other.
+
+Each statement here runs ordinary ones in one transaction, which find their own way to the primary and the groups. A
+refresh deletes and inserts rows, so readers keep their snapshots and never wait for it.
+"""
+
+from __future__ import annotations
+
+from ..catalog.model import Table
+from ..catalog.table_options import TableOptions, set_clause
+from ..errors import Notice, NotSupportedError, ProgrammingError
+from ..results.result import Result
+from ..shards.names import user_table
+from ..sql.materialized import ViewStatement, parse_view_statement
+from ..sql.statement import Statement
+from ..types import Parameters, quote_identifier
+from .context import Context
+from .defining.table_options import check_is_query
+from .derived_tables import REFRESHING, check_owns, owner_of
+from .dml.subtransactions import as_one
+from .forwarding.forwarding import catch_up
+from .permitting import permission
+from .uncommitted import used_names
+
+
+def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """A statement whose kind is MATERIALIZED. Raises errors.Error."""
+    parsed = parse_view_statement(statement.text)
+    if parameters:
+        raise NotSupportedError("materialized views may not be defined using bound parameters")
+    catch_up(context)
+    tag, rowcount = "COMMENT" if parsed.verb == "COMMENT" else f"{parsed.verb} MATERIALIZED VIEW", -1
+    if parsed.verb == "CREATE":
+        _create(context, parsed)
+    elif parsed.verb == "REFRESH":
+        with as_one(context):
+            rowcount = _refresh(context, _find(context, parsed.names[0]), has_data=parsed.has_data)
+    else:
+        found = [name for name in parsed.names if not parsed.is_conditional or _exists(context, name)]
+        if [_find(context, name) for name in found]:
+            context.run(parsed.table_sql).close()
+    return Result((), tag, rowcount=rowcount)
+
+
+def _create(context: Context, parsed: ViewStatement) -> None:
+    (name,) = parsed.names
+    if parsed.is_conditional and _exists(context, name):
+        context.notices.append(Notice(f'relation "{name[-1]}" already exists, skipping', sqlstate="42P07"))
+        return
+    if context.gateway.is_elsewhere(name):
+        raise NotSupportedError("a materialized view cannot be temporary, or in an attached database")
+    check_is_query(parsed.query)
+    _check_uses_no_temporary(context, parsed.query)
+    options = TableOptions(query=parsed.query, refresh_interval=parsed.interval, is_populated=parsed.has_data)
+    target = ".".join(map(quote_identifier, context.gateway.schema_and_name(name)))
+    with as_one(context):
+        context.run(parsed.table_sql).close()
+        context.run(f"ALTER TABLE {target} {set_clause(options.settings)}").close()
+
+
+def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
+    options, target = context.gateway.catalog.options[table.key], user_table(table)
+    check_owns(context, table)
+    _check_uses_no_temporary(context, options.query)
+    insert = f"INSERT INTO {target} AS {REFRESHING} SELECT * FROM ({options.query}\n)"
+    # Its owner must not get to see more by having a superuser refresh it.
+    caller, context.client = context.client, owner_of(context.gateway, table, options)
+    try:
+        permission.check(context, Statement(insert))
+    finally:
+        context.client = caller
+    if options.is_populated != has_data:  # First: DDL after a write would have to copy the table.
+        context.run(f"ALTER TABLE {target} SET (populated = {has_data})").close()
+    context.run(f"DELETE FROM {target} AS {REFRESHING}").close()
+    return context.run(insert).rowcount if has_data else 0
+
+
+def _exists(context: Context, name: tuple[str, ...]) -> bool:
+    gateway = context.gateway
+    key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
+    return gateway.find_listed(name) is not None or any(one.key == key for one in gateway.catalog.definitions)
+
+
+def _find(context: Context, name: tuple[str, ...]) -> Table:
+    table = context.gateway.find_listed(name)
+    if not _exists(context, name):
+        raise ProgrammingError(f'materialized view "{name[-1]}" does not exist', sqlstate="42P01")
+    if table is None or not context.gateway.catalog.options.get(table.key, TableOptions()).query:
+        raise ProgrammingError(f'"{name[-1]}" is not a materialized view', sqlstate="42809")
+    return table
+
+
+def _check_uses_no_temporary(context: Context, query: str) -> None:
+    if names := used_names(context, Statement(query), context.temporaries) if context.temporaries else ():
+        raise NotSupportedError(
+            f'a materialized view cannot use "{names[0]}", which is temporary in this session',
+            hint="Drop the temporary table or view first.",
+        )

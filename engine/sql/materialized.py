@@ -1,0 +1,93 @@
+"""Statements about materialized views, in terms of the tables that store them.
+
+    CREATE MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [sharding] [REFRESH EVERY 'interval']
+        AS query [WITH [NO] DATA]
+    REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]
+    ALTER | DROP | COMMENT ON MATERIALIZED VIEW …
+
+Promises: a position in the text for the table is the same position in the user's.
+"""
+
+from __future__ import annotations
+
+from ..errors import NotSupportedError
+from ..lazy import dataclass
+from .lexer import matching_parenthesis
+from .words import Words
+
+_CREATE = "CREATE MATERIALIZED VIEW name [SHARD BY …] [REFRESH EVERY 'interval'] AS query [WITH [NO] DATA]"
+_REFRESH = "REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]"
+
+
+@dataclass(frozen=True, slots=True)
+class ViewStatement:
+    """verb: its first word. names: of its views. table_sql: the same statement about a table; empty for REFRESH.
+
+    is_conditional: IF [NOT] EXISTS. query, interval: of CREATE.
+    """
+
+    verb: str
+    names: tuple[tuple[str, ...], ...]
+    table_sql: str = ""
+    is_conditional: bool = False
+    has_data: bool = True
+    query: str = ""
+    interval: str = ""
+
+
+def parse_view_statement(text: str) -> ViewStatement:
+    """Take apart one whose kind is MATERIALIZED. Raises errors.Error."""
+    words = Words(text, _CREATE)
+    verb = words.name().upper()
+    words.usage = {"CREATE": _CREATE, "REFRESH": _REFRESH}.get(verb, f"{verb} … MATERIALIZED VIEW name …")
+    if verb == "COMMENT":
+        words.expect("ON")
+    if words.take("INCREMENTAL"):
+        raise NotSupportedError(
+            "incremental materialized views are not supported", hint="Use REFRESH EVERY 'interval'."
+        )
+    first = words.index
+    words.expect("MATERIALIZED", "VIEW")
+    table_sql = _replaced(text, words, first, "TABLE")
+    if verb == "REFRESH":
+        words.take("CONCURRENTLY")
+        names, has_data = (words.qualified_name(),), _cut_with_data(words)
+        words.finish()
+        return ViewStatement(verb, names, has_data=has_data)
+    is_conditional = words.take("IF", "NOT", "EXISTS") if verb == "CREATE" else words.take("IF", "EXISTS")
+    listed = [words.qualified_name()]
+    while verb == "DROP" and words.take(","):
+        listed.append(words.qualified_name())
+    if verb != "CREATE":
+        return ViewStatement(verb, tuple(listed), table_sql, is_conditional)
+    interval = ""
+    while not words.take("AS"):
+        first = words.index
+        if words.take("REFRESH", "EVERY"):
+            interval = words.string()
+            table_sql = _replaced(table_sql, words, first, "")
+        elif words.next is None:
+            raise words.error()
+        else:
+            is_list = words.next.text == "("
+            words.index = 1 + ((matching_parenthesis(words.lexemes, first) or first) if is_list else first)
+    has_data = _cut_with_data(words)
+    if words.next is None:
+        raise words.error()
+    query = text[words.next.start : words.lexemes[-1].end]
+    return ViewStatement(verb, tuple(listed), table_sql, is_conditional, has_data, query, interval)
+
+
+def _cut_with_data(words: Words) -> bool:
+    """Remove WITH [NO] DATA from the end; False for NO."""
+    for ending in (["WITH", "DATA"], ["WITH", "NO", "DATA"]):
+        if [lexeme.upper for lexeme in words.lexemes[-len(ending) :]] == ending:
+            del words.lexemes[-len(ending) :]
+            return "NO" not in ending
+    return True
+
+
+def _replaced(text: str, words: Words, first: int, new: str) -> str:
+    """A text of the same length, with another word for the lexemes from `first` to the last one taken."""
+    start, end = words.lexemes[first].start, words.lexemes[words.index - 1].end
+    return text[:start] + new.ljust(end - start) + text[end:]

@@ -1,0 +1,44 @@
+"""`duckraft.jobs`: the tables with a TTL, and the materialized views that are refreshed on a schedule."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from ..services.jobs import JobStatus
+from ..types import Row
+from .table import Shown, SystemTable, rounded, time_of
+
+if TYPE_CHECKING:
+    from ..gateway.gateway import Gateway
+
+
+def _rows(gateway: Gateway) -> Sequence[Row]:
+    catalog, found = gateway.catalog, list[Row]()
+    for key, options in sorted(catalog.options.items()):
+        table, status = catalog.listed_table(*key), gateway.job_statuses.get(key, JobStatus())
+        if table is not None and (interval := options.ttl or options.refresh_interval):
+            ran_at = None if status.ran_at is None else time_of(status.ran_at)
+            figures = ran_at, rounded(status.took_s), ran_at and status.rows, status.error
+            found.append((table.schema, table.name, "ttl" if options.ttl else "refresh", interval, *figures))
+    return found
+
+
+TABLES = (
+    SystemTable(
+        "jobs",
+        "[TTLs and scheduled refreshes](materialized-views.md). In a cluster, only the primary has the figures; "
+        "`SHOW` asks it.",
+        (
+            Shown("table_schema", "VARCHAR", "schema"),
+            Shown("table_name", "VARCHAR", "table or materialized view"),
+            Shown("kind", "VARCHAR", "`ttl` or `refresh`"),
+            Shown("interval", "VARCHAR", "the TTL, or the time between refreshes"),
+            Shown("last_run_at", "TIMESTAMPTZ", "start of the last successful run on this primary"),
+            Shown("duration_s", "DOUBLE", "duration of that run"),
+            Shown("rows", "BIGINT", "rows of the view, or rows that this primary has deleted"),
+            Shown("error", "VARCHAR", "why the last run failed"),
+        ),
+        _rows,
+    ),
+)

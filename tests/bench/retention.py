@@ -1,0 +1,60 @@
+"""A table with a TTL under steady inserts: its size on disk over time, and the longest wait of a single-row write."""
+
+from __future__ import annotations
+
+import itertools
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+import click
+
+from duckraft.engine.database import Database
+
+_ROWS_PER_S, _TTL_S, _REPORTS = 10_000, 10, 8
+_PAYLOAD = " || ".join(f"md5(range || '{part}')" for part in range(4))
+
+
+def _megabytes(folder):
+    return sum(one.stat().st_size for one in folder.rglob("*") if one.is_file()) / 1e6
+
+
+@click.command()
+@click.option("--seconds", default=240, show_default=True, type=click.IntRange(min=_REPORTS))
+@click.option("--key/--no-key", default=True, show_default=True, help="Whether the table has a primary key.")
+def retention(seconds, key):
+    """Insert 10,000 rows a second, which expire after ten seconds."""
+    with tempfile.TemporaryDirectory() as folder, Database.open(folder) as database:
+        loader, waits_s, is_over = database.session(), [], threading.Event()
+        loader.execute(
+            f"CREATE TABLE t (id BIGINT {'PRIMARY KEY' * key}, created TIMESTAMPTZ, payload VARCHAR)"
+        )
+        loader.execute(f"ALTER TABLE t SET (ttl = '{_TTL_S} seconds', ttl_column = 'created')")
+
+        def write():
+            session = database.session()
+            for number in itertools.takewhile(lambda _: not is_over.wait(0.01), itertools.count(1)):
+                began_s = time.monotonic()
+                session.execute("INSERT INTO t VALUES (?, now(), 'x')", [-number])
+                waits_s.append(time.monotonic() - began_s)
+
+        (writer := threading.Thread(target=write)).start()
+        began_s, sizes = time.monotonic(), []
+        try:
+            for second in range(seconds):
+                rows = f"range({second * _ROWS_PER_S}, {(second + 1) * _ROWS_PER_S})"
+                loader.execute(f"INSERT INTO t SELECT range, now(), {_PAYLOAD} FROM {rows}")
+                time.sleep(max(0, began_s + second + 1 - time.monotonic()))
+                sizes.append(_megabytes(Path(folder, "shards")))
+        finally:
+            is_over.set()
+            writer.join()
+        step = seconds // _REPORTS
+        ((left,),) = loader.execute("SELECT count(*) FROM t").fetchall()
+        click.echo(
+            f"{seconds * _ROWS_PER_S} rows inserted, {left} left; longest single-row write {max(waits_s):.2f} s"
+        )
+        click.echo(
+            f"  shard files, every {step} s: {', '.join(f'{one:.0f}' for one in sizes[step - 1 :: step])} MB"
+        )

@@ -1,0 +1,39 @@
+"""Materialized views and TTLs of local and distributed tables, through a replica and across a failover."""
+
+from __future__ import annotations
+
+from duckraft.proxy.client import connect_remote
+
+from .operations import operated, wait_for
+from .processes import PATIENCE_S
+
+_INSERT = "INSERT INTO t SELECT range FROM range({}, {})"
+
+
+def test_jobs_go_on_at_the_next_primary(tmp_path):
+    with operated(tmp_path, 4, failure_timeout="2s") as operator:
+        primary = operator.cluster.primary()
+        other = next(one for one in operator.cluster.nodes.values() if one is not primary)
+        with connect_remote(other.place.url_for(PATIENCE_S)) as database, database.session() as session:
+            for sql in (
+                "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)",
+                "CREATE MATERIALIZED VIEW counted REFRESH EVERY '1 second' AS SELECT count(*) AS n FROM t",
+                "CREATE MATERIALIZED VIEW ids SHARD BY HASH (id) AS SELECT id FROM t WITH NO DATA",
+                "BEGIN",
+                _INSERT.format(0, 10),
+                "REFRESH MATERIALIZED VIEW ids",
+                "REFRESH MATERIALIZED VIEW counted",
+                "COMMIT",
+                "REFRESH MATERIALIZED VIEW ids",
+                "REFRESH MATERIALIZED VIEW counted",
+            ):
+                session.execute(sql).close()
+            assert session.execute("SELECT count(*), max(n) FROM ids, counted").fetchall() == [(10, 10)]
+        other.ask("CREATE TABLE brief (created TIMESTAMPTZ) SHARD BY EVENLY")
+        other.ask("ALTER TABLE brief SET (ttl = '1 second', ttl_column = created)")
+        primary.kill()
+        wait_for(lambda: other.ask("SHOW JOBS WHERE last_run_at IS NULL") == [])
+        other.ask(_INSERT.format(10, 12))
+        other.ask("INSERT INTO brief VALUES (now()), (now() + INTERVAL 1 DAY)")
+        wait_for(lambda: other.ask("SELECT n, (SELECT count(*) FROM brief) FROM counted") == [(12, 1)])
+        assert operator.cluster.bugs() == []
