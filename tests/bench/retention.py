@@ -6,25 +6,30 @@ import itertools
 import tempfile
 import threading
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import click
 
 from duckraft.engine.database import Database
 
-_ROWS_PER_S, _TTL_S, _REPORTS = 10_000, 10, 8
+_ROWS_PER_S, _TTL_S, _REPORTS = 40_000, 10, 8
 _PAYLOAD = " || ".join(f"md5(range || '{part}')" for part in range(4))
 
 
 def _megabytes(folder):
-    return sum(one.stat().st_size for one in folder.rglob("*") if one.is_file()) / 1e6
+    total = 0
+    for path in folder.rglob("*"):
+        with suppress(FileNotFoundError):  # A checkpoint has removed it.
+            total += path.stat().st_size
+    return total / 1e6
 
 
 @click.command()
-@click.option("--seconds", default=240, show_default=True, type=click.IntRange(min=_REPORTS))
+@click.option("--seconds", default=200, show_default=True, type=click.IntRange(min=_REPORTS))
 @click.option("--key/--no-key", default=True, show_default=True, help="Whether the table has a primary key.")
 def retention(seconds, key):
-    """Insert 10,000 rows a second, which expire after ten seconds."""
+    """Insert 40,000 rows a second, which expire after ten seconds."""
     with tempfile.TemporaryDirectory() as folder, Database.open(folder) as database:
         loader, waits_s, is_over = database.session(), [], threading.Event()
         loader.execute(
@@ -46,7 +51,7 @@ def retention(seconds, key):
                 rows = f"range({second * _ROWS_PER_S}, {(second + 1) * _ROWS_PER_S})"
                 loader.execute(f"INSERT INTO t SELECT range, now(), {_PAYLOAD} FROM {rows}")
                 time.sleep(max(0, began_s + second + 1 - time.monotonic()))
-                sizes.append(_megabytes(Path(folder, "shards")))
+                sizes.append(_megabytes(Path(folder)))
         finally:
             is_over.set()
             writer.join()
@@ -55,6 +60,5 @@ def retention(seconds, key):
         click.echo(
             f"{seconds * _ROWS_PER_S} rows inserted, {left} left; longest single-row write {max(waits_s):.2f} s"
         )
-        click.echo(
-            f"  shard files, every {step} s: {', '.join(f'{one:.0f}' for one in sizes[step - 1 :: step])} MB"
-        )
+        peaks = (max(sizes[at : at + step]) for at in range(0, step * _REPORTS, step))
+        click.echo(f"  peak size on disk in each {step} s: {', '.join(f'{one:.0f}' for one in peaks)} MB")
