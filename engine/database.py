@@ -177,6 +177,8 @@ class Database:
     def _wake_jobs(self) -> None:
         from .running.jobs import Jobs  # Late: few databases have any.
 
+        if self.gateway.transactions.cluster_log is not None and self.gateway.cluster is None:
+            return  # A node that does not know its cluster yet would take itself for the primary.
         self._jobs = self.gateway.shared(Jobs)
         with suppress(OperationalError):  # There is no room for a thread; the next call tries again.
             self._jobs.wake()

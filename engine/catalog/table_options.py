@@ -14,6 +14,7 @@ class TableOptions:
     """ttl, refresh_interval: intervals as the user wrote them; empty for none. query: empty for an ordinary table.
 
     is_trusted: whether they were set by somebody who may do everything, which matters while the table has no owner.
+    interval_s: about how long the one of the two intervals is that it has.
     """
 
     ttl: str = ""
@@ -22,6 +23,7 @@ class TableOptions:
     refresh_interval: str = ""
     is_populated: bool = True
     is_trusted: bool = False
+    interval_s: float = 0.0
 
     @property
     def settings(self) -> dict[str, str]:

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 REFRESHING = '"refresh of a materialized view"'
 """The alias of the target in a refresh's statements, which tells them apart on whichever node they run."""
 _MAY_DEFINE = re.compile(r"(?i)\s*(?:drop|alter|create|--|/\*)")
+_DESCRIBES = re.compile(r"(?i)\s*(?:desc|describe|show)\s")
 _MAY_READ = frozenset(
     {
         *(StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.COPY_TO, StatementKind.CREATE_TABLE),
@@ -123,7 +124,11 @@ def _check_replaceable(catalog: Catalog, key: tuple[str, str]) -> None:
 
 def _check_populated(context: Context, statement: Statement, empty: set[tuple[str, str]]) -> None:
     """Uses are told by names without schemas, so one that another table has too is let through."""
-    if statement.kind not in _MAY_READ or selects_literals(statement.text):
+    if (
+        statement.kind not in _MAY_READ
+        or selects_literals(statement.text)
+        or _DESCRIBES.match(statement.text)
+    ):
         return
     names = {name for _, name in empty}
     if REFRESHING in statement.written or statement.kind is StatementKind.CREATE_TABLE:

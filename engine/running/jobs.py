@@ -21,7 +21,6 @@ from ..services.jobs import JobStatus
 from ..shards.names import user_table
 from ..threads import start_thread
 from ..types import quote_identifier, quote_string
-from .defining.table_options import seconds_of
 from .derived_tables import owner_of
 
 if TYPE_CHECKING:
@@ -102,27 +101,27 @@ class Jobs:
         for key in self._statuses.keys() - dict(jobs).keys():
             del self._statuses[key]
         self._due_s = {
-            job: self._due_s.get(job) or time.monotonic() + min(self._period_s(job[1]), _WAIT_MAX_S)
+            job: self._due_s.get(job) or time.monotonic() + min(_period_s(job[1]), _WAIT_MAX_S)
             for job in jobs
         }
-
-    def _period_s(self, options: TableOptions) -> float:
-        seconds = seconds_of(self._gateway, options.ttl or options.refresh_interval, "interval")
-        return max(_WAIT_MIN_S, min(_TTL_SHARE * seconds, _WAIT_MAX_S) if options.ttl else seconds)
 
     def _run_once(self, key: _Key, options: TableOptions) -> float:
         """How long the job may wait afterwards."""
         gateway, began_at, began_s = self._gateway, time.time(), time.monotonic()
-        status, wait_s = self._statuses.get(key, JobStatus()), self._period_s(options)
+        status, wait_s = self._statuses.get(key, JobStatus()), _period_s(options)
         table = gateway.catalog.listed_table(*key)
         if table is None or gateway.open_session is None:  # A transaction may have dropped it.
             return wait_s
         try:
             client = replace(owner_of(gateway, table, options), application="jobs")
             with closing(gateway.open_session(client)) as self._session:
-                rows = (
-                    _expire(self._session, table, options) if options.ttl else _refresh(self._session, table)
-                )
+                session = self._session
+                session.execute("BEGIN")
+                rows = _expire(session, table, options) if options.ttl else _refresh(session, table)
+                # The statements may have waited for DDL, and then met another table under its name.
+                if committed_options(gateway.catalog).get(key) != options:
+                    return wait_s
+                session.execute("COMMIT")
         except Exception as error:
             failure = error if isinstance(error, Error) else InternalError(repr(error))
             if failure.message != status.error and not self._is_closed:
@@ -136,6 +135,11 @@ class Jobs:
         if not options.ttl:
             return max(wait_s - took_s, _WAIT_MIN_S)
         return _REST * took_s if rows >= BATCH_ROWS else max(wait_s, _REST * took_s)
+
+
+def _period_s(options: TableOptions) -> float:
+    ttl_period_s = min(_TTL_SHARE * options.interval_s, _WAIT_MAX_S)
+    return max(_WAIT_MIN_S, ttl_period_s if options.ttl else options.interval_s)
 
 
 def _refresh(session: PrimarySession, table: Table) -> int:

@@ -135,12 +135,8 @@ class _Attempt:
         progress: Progress,
     ) -> None:
         self._session, self._control, self._connect = session, control, connect
-        self._gateway, self._subscription, self._name = (
-            session.context.gateway,
-            subscription,
-            subscription.name,
-        )
-        self._progress = progress
+        self._gateway, self._progress = session.context.gateway, progress
+        self._subscription, self._name = subscription, subscription.name
         self._ready = [table for table in subscription.tables if table.generation <= origin.generation]
         self._pending = [table for table in subscription.tables if table.generation > origin.generation]
         self._batch = Batch(session, self._name, origin, self._ready, self._verify)
@@ -180,9 +176,8 @@ class _Attempt:
                 self._progress.reach(batch.lsn)
                 self._progress.error = None
                 # A source that shuts down asks for a reply until all that it has sent is confirmed.
-                is_due = batch.lsn > batch.origin.lsn and now_s - began_at_s >= (
-                    INTERVAL_S if wants_reply else IDLE_S
-                )
+                interval_s = INTERVAL_S if wants_reply else IDLE_S
+                is_due = batch.lsn > batch.origin.lsn and now_s - began_at_s >= interval_s
             if is_due:
                 self._commit(batch.lsn, batch.origin.generation)
                 self._confirm(connection)
@@ -243,12 +238,12 @@ class _Attempt:
                     generation = table.generation if is_followed else self._subscription.generation + 1
                 self._record(replace(table, source=now, generation=generation))
         if changed:
-            raise RestartError("a published table has new columns")
+            raise RestartError("a published table has changed")
 
     def _verify(self) -> None:
         with source.catalog_snapshot(self._control):
             if self._changed_tables():
-                raise RestartError("a published table has new columns")
+                raise RestartError("a published table has changed")
 
     def _changed_tables(self) -> list[tuple[MirroredTable, SourceTable]]:
         """The followed tables that have changed without a conflict, and how they are now."""

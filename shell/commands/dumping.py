@@ -28,6 +28,7 @@ _BEHIND_ROWS = ("unique key", "foreign key", "trigger", "options")
 
 _TEXTS = '"dumped texts"'
 """A table that a dump makes and drops again."""
+_UNPOPULATED = ", populated = 'false');"
 _OVER_GROUPS = re.compile(r" ON GROUPS \([^()]*\);$")
 
 
@@ -54,7 +55,8 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
             shell.output.text(str(sql))
     # Once a transaction has read tables over groups, it can read no others.
     groups_last = sorted(found, key=lambda row: _OVER_GROUPS.search(str(row[-1])) is not None)
-    tables = [(schema, name) for kind, schema, name, _ in groups_last if kind == "table"]
+    unreadable = {(schema, name) for _, schema, name, sql in found if str(sql).endswith(_UNPOPULATED)}
+    tables = [row[1:3] for row in groups_last if row[0] == "table" and row[1:3] not in unreadable]
     return tables, [str(sql) for kind, *_, sql in found if kind in _BEHIND_ROWS]
 
 

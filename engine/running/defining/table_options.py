@@ -48,9 +48,9 @@ def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexem
     _check_combination(gateway.catalog, table, options)
     if options.ttl:
         _check_ttl_column(table, options.ttl_column)
-    for name in ("ttl", "refresh_interval"):
-        if changes.get(name):
-            seconds_of(gateway, changes[name], name)
+    for name in settings.keys() & ("ttl", "refresh_interval"):
+        if settings[name]:
+            options = replace(options, interval_s=_seconds_of(gateway, settings[name], name))
     if changes.get("query"):
         check_is_query(options.query)
         permission.check(context, Statement(options.query))
@@ -67,7 +67,7 @@ def check_is_query(sql: str) -> None:
         )
 
 
-def seconds_of(gateway: Gateway, interval: str, name: str) -> float:
+def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
     """The length of a positive interval, with months of 30 days. name: of its option."""
     with gateway.asking(about_rows=False) as connection:
         ((seconds,),) = duck.rows(connection, "SELECT system.main.epoch(TRY_CAST(? AS INTERVAL))", [interval])

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import threading
+
 import pytest
 
 from duckraft.engine.database import Database
@@ -55,6 +57,22 @@ def test_an_uncommitted_ttl_deletes_nothing(database, session):
     assert rows(session, "SELECT count(*) FROM t") == [(11,)]
     rows(session, "BEGIN", TTL, "COMMIT")
     until(lambda: rows(session, "SELECT count(*) FROM t") == [(6,)])
+
+
+@pytest.mark.internals
+def test_a_table_that_takes_the_name_meanwhile_loses_nothing(database, session, monkeypatch):
+    expire, is_over = jobs._expire, threading.Event()
+
+    def swap_first(*arguments):
+        rows(database.session(), "DROP TABLE t", TABLE.format("DATE"), ROWS)
+        assert expire(*arguments) == 2
+        is_over.set()
+        return 2
+
+    monkeypatch.setattr(jobs, "_expire", swap_first)
+    rows(session, TABLE.format("DATE"), TTL)
+    until(is_over.is_set)
+    assert rows(session, "BEGIN", "LOCK TABLE t", "SELECT count(*) FROM t") == [(11,)]
 
 
 def test_a_foreign_key_is_kept_and_the_error_shown(session):

@@ -85,6 +85,7 @@ def test_without_data_it_cannot_be_read(database, session):
         "CREATE TABLE c AS FROM later",
     ):
         assert "has not been populated" in refusal(session, sql).message
+    assert [row[0] for row in rows(session, "DESCRIBE later")] == ["k", "total"]
     assert rows(session, "SELECT max('later') AS later FROM t") == [("later",)]
     assert rows(session, "BEGIN", "REFRESH MATERIALIZED VIEW later", "SELECT count(*) FROM v") == [(2,)]
     assert refusal(database.session(), "FROM later").sqlstate == "55000"

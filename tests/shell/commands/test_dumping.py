@@ -148,3 +148,17 @@ def test_a_dump_has_tables_over_groups_beside_others(database: Database, capsys:
         )
     assert '"away" ("id") VALUES\n(1);' in script
     assert '"here" ("id") VALUES\n(2);' in script
+
+
+def test_materialized_views_and_ttls_come_back(capsys: Capture) -> None:
+    script = """
+        CREATE TABLE t AS SELECT DATE '2999-01-01' AS day;
+        ALTER TABLE t SET (ttl = '1 day', ttl_column = 'day');
+        CREATE MATERIALIZED VIEW filled REFRESH EVERY '1 hour' AS SELECT count(*) AS n, 'it''s' AS quoted FROM t;
+        CREATE MATERIALIZED VIEW later AS FROM t WITH NO DATA;
+    """
+    with Database.open() as first, Database.open() as second:
+        dumped = dump(first, script, capsys)
+        assert dump(second, dumped, capsys) == dumped
+        assert second.catalog.options == first.catalog.options
+        assert second.session().execute("FROM filled").fetchall() == [(1, "it's")]
