@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+import re
 import statistics
 import tempfile
 import time
@@ -239,7 +240,7 @@ def _tpch(nodes):
             support.wait(first)
             click.echo(f"TPC-H scale 1 into {_where(operator)}: copied in {time.monotonic() - began_s:.0f} s")
             times_s, agree = {session: [], source: []}, True
-            for query in tpch_data.queries(tpch_data.QUERY_NUMBERS).values():
+            for query in _tpch_queries():
                 counts = set()
                 for side, found in times_s.items():
                     side.execute(query).fetchall()
@@ -253,6 +254,12 @@ def _tpch(nodes):
         f" ({theirs_s / ours_s:.1f} times); row counts {'equal' if agree else 'DIFFER'}"
     )
     return agree
+
+
+def _tpch_queries():
+    """In the SQL that both sides take."""
+    queries = tpch_data.queries(tpch_data.QUERY_NUMBERS).values()
+    return [re.sub(r"INTERVAL (\d+)", r"INTERVAL '\1'", query) for query in queries]
 
 
 def _load_tpch(address):
