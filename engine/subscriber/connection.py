@@ -20,11 +20,11 @@ _WAIT_MS = 50
 _CANCEL_S = 2.0
 _DEFAULTS = {
     "fallback_application_name": "duckraft",
-    "connect_timeout": "5",
-    "keepalives_idle": "10",
-    "keepalives_interval": "5",
-    "keepalives_count": "3",
-    "tcp_user_timeout": "30000",
+    "connect_timeout": 5,
+    "keepalives_idle": 10,
+    "keepalives_interval": 5,
+    "keepalives_count": 3,
+    "tcp_user_timeout": 30_000,
 }
 _SETTINGS = """
     SET search_path = pg_catalog; SET standard_conforming_strings = on; SET row_security = off;

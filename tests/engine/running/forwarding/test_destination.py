@@ -19,6 +19,7 @@ PLACES = [
     (StatementKind.ATTACHMENT, "ATTACH 'x.db' AS x", Destination.HERE),
     (StatementKind.ADMIN, "KILL SESSION 's1'", Destination.HERE),
     (StatementKind.PARTITIONS, "PARTITIONS OF 'FROM t'", Destination.HERE),
+    (StatementKind.MATERIALIZED, "REFRESH MATERIALIZED VIEW m", Destination.HERE),
     (StatementKind.SUBSCRIBE, "SUBSCRIBE TO t", Destination.HERE),
     (StatementKind.SUBSCRIBE, "SUBSCRIBE POSITION", Destination.PRIMARY),
     (StatementKind.TRANSACTION, "BEGIN", Destination.HERE),
