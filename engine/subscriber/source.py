@@ -11,6 +11,7 @@ import uuid
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any
 
 from ..catalog.subscriptions import SourceColumn, SourceTable
@@ -141,8 +142,12 @@ def _columns(connection: Connection, oids: Collection[int]) -> dict[int, list[So
     for oid, number, name, base, modifier, dimensions, is_generated, labels in rows:
         if is_generated == "t" and connection.server_version < _WITH_GENERATED_COLUMNS:
             continue
-        kind = ("text", -1, False) if int(dimensions) > 1 else (base, int(modifier), dimensions == "1")
-        found[int(oid)].append(SourceColumn(int(number), name, *kind, tuple(json.loads(labels or "[]"))))
+        column = SourceColumn(
+            int(number), name, base, int(modifier), dimensions == "1", tuple(json.loads(labels or "[]"))
+        )
+        found[int(oid)].append(
+            replace(column, base="text", is_array=False) if int(dimensions) > 1 else column
+        )
     return found
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Any
 
 from ...catalog.model import Catalog, Table
 from ...catalog.table_options import TableOptions
@@ -37,7 +38,7 @@ def set_options(context: Context, table: Table, sql: str, action: Sequence[Lexem
     changes = _parse(sql, action)
     if changes.get("ttl") == "":
         changes.setdefault("ttl_column", "")
-    settings = before.settings | changes
+    settings: dict[str, Any] = before.settings | changes
     populated = settings.pop("populated", "").lower() or "true"
     if populated not in ("true", "false"):
         raise ProgrammingError("populated requires a Boolean value", sqlstate="22023")
