@@ -168,7 +168,7 @@ class Database:
             self.gateway.shared(Runners).wake()
 
     def close_tasks(self) -> None:
-        """End the threads of all three, which the next primary starts again."""
+        """End the threads of resharding, subscriptions and jobs, which the next primary starts again."""
         for service in (self._subscriber, self._jobs):
             if service is not None:
                 service.close()
@@ -184,11 +184,14 @@ class Database:
             self._jobs.wake()
 
     def _subscription_service(self) -> SubscriptionService:
+        # Without the lock: `close` holds it while it waits for statements, which may be asking for this.
+        self._subscriber = self.gateway.shared(self._new_subscription_service)
+        return self._subscriber
+
+    def _new_subscription_service(self, gateway: Gateway) -> SubscriptionService:
         from .subscriber.service import SubscriptionService  # Late: it needs Arrow and the planner.
 
-        with self._lock:
-            self._subscriber = self._subscriber or SubscriptionService(self.gateway, self.session)
-            return self._subscriber
+        return SubscriptionService(gateway, self.session)
 
     def _follow_archive(self) -> None:
         from .backup.archiver import Archiver  # Late: few databases have an archive.

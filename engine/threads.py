@@ -32,6 +32,13 @@ def start_thread(
     return thread
 
 
+def join_canceling(thread: threading.Thread, cancel: Callable[[], None]) -> None:
+    """Wait for a thread that was told to end. cancel: called repeatedly, since it may begin another statement."""
+    while thread.is_alive():
+        cancel()
+        thread.join(0.05)
+
+
 def meanwhile(work: Callable[[], _T], name: str) -> Callable[[], _T]:
     """Begin `work` in a thread. What is returned waits for it, and returns or raises what it did.
 

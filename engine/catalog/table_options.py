@@ -14,7 +14,7 @@ class TableOptions:
     """ttl, refresh_interval: intervals as the user wrote them; empty for none. query: empty for an ordinary table.
 
     is_trusted: whether they were set by somebody who may do everything, which matters while the table has no owner.
-    interval_s: about how long the one of the two intervals is that it has.
+    interval_s: the length of its TTL or refresh interval, with months of 30 days.
     """
 
     ttl: str = ""

@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
-from ..errors import Error, InternalError
+from ..errors import as_error
 from ..services.jobs import JobStatus
 from ..shards.names import user_table
-from ..threads import start_thread
+from ..threads import join_canceling, start_thread
 from ..types import quote_identifier, quote_string
 from .derived_tables import owner_of
 
@@ -65,10 +65,12 @@ class Jobs:
         with self._lock:
             self._is_closed, thread = True, self._thread
             self._changed.set()
-        while thread is not None and thread.is_alive():
-            if (session := self._session) is not None:
-                session.cancel()
-            thread.join(0.05)
+        if thread is not None:
+            join_canceling(thread, self._cancel)
+
+    def _cancel(self) -> None:
+        if (session := self._session) is not None:
+            session.cancel()
 
     def _is_wanted(self) -> bool:
         catalog = self._gateway.catalog
@@ -122,8 +124,8 @@ class Jobs:
                 if committed_options(gateway.catalog).get(key) != options:
                     return wait_s
                 session.execute("COMMIT")
-        except Exception as error:
-            failure = error if isinstance(error, Error) else InternalError(repr(error))
+        except Exception as error:  # A bug must show in the status, rather than end all jobs.
+            failure = as_error(error)
             if failure.message != status.error and not self._is_closed:
                 log.warning(
                     'job of table "%s": %s', table.name, failure.message, exc_info=failure is not error

@@ -15,9 +15,9 @@ from dataclasses import replace
 from functools import partial
 
 from ..catalog.subscriptions import MirroredTable, SourceTable, Subscription
-from ..errors import Error, InternalError, QueryCanceledError
+from ..errors import Error, QueryCanceledError, as_error
 from ..gateway.gateway import Gateway
-from ..threads import start_thread
+from ..threads import join_canceling, start_thread
 from . import copy_text, origins, pgoutput, records, schema, source
 from .applier import Applier
 from .batch import Batch
@@ -58,10 +58,11 @@ class Worker:
     def stop(self) -> None:
         """Return when it has ended. What it has not committed is rolled back."""
         self._stopping.set()
-        while self._thread.is_alive():
-            if (session := self._session) is not None:
-                session.cancel()
-            self._thread.join(0.05)
+        join_canceling(self._thread, self._cancel)
+
+    def _cancel(self) -> None:
+        if (session := self._session) is not None:
+            session.cancel()
 
     @property
     def _is_wanted(self) -> bool:
@@ -83,7 +84,7 @@ class Worker:
                 self._note(error)
             except Exception as error:  # A bug must show in the status, rather than end the thread.
                 log.exception("subscription %s", self._name)
-                self._note(InternalError(repr(error)))
+                self._note(as_error(error))
             self._stopping.wait(delay_s)
 
     def _attempt(self) -> None:

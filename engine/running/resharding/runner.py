@@ -19,7 +19,7 @@ from ...catalog.resharding import UNDECIDED, Layout, Outcome, Stage, Task, Troub
 from ...errors import Error, InternalError, NoShardError
 from ...resharding import rules
 from ...services.sessions import Client
-from ...threads import start_thread
+from ...threads import join_canceling, start_thread
 from . import layouts, planning, preparing, switching, tasks
 from .mover import Mover
 from .site.routes import is_outdated
@@ -64,9 +64,7 @@ class Runners:
         with self._lock:
             self._closing.set()
         for thread, runner in self._threads.values():
-            while thread.is_alive():
-                runner.cancel()
-                thread.join(0.1)
+            join_canceling(thread, runner.cancel)
 
 
 class _Runner:
