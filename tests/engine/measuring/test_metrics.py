@@ -46,6 +46,8 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
         *("duckraft_archive_lag_seconds", "duckraft_archive_waiting_bytes", "duckraft_archive_failing"),
         *("duckraft_archive_gaps", "duckraft_backup_age_seconds", "duckraft_certificate_left_seconds"),
         *("duckraft_standby_lag_seconds", "duckraft_standby_failing"),
+        *("duckraft_subscription_failing", "duckraft_subscription_lag_seconds"),
+        "duckraft_subscription_retained_bytes",
         *("duckraft_result_cache_queries", "duckraft_result_cache_bytes", "duckraft_result_cache_evictions"),
         *("duckraft_disk_size_bytes", "duckraft_disk_free_bytes"),
         *("duckraft_open_connections", "duckraft_connections", "duckraft_refused_connections"),
